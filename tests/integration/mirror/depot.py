@@ -8,6 +8,7 @@ import asyncio
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
@@ -84,17 +85,17 @@ async def _fill(layout: Layout) -> Depot:
 
 async def _create(ledger: Ledger, start_us: int) -> None:
     await ledger.submit(
-        op.create_twin("charger-1", {"x": 0.0, "y": 0.0}, model=CHARGER, observed_at=start_us),
-        op.create_twin("charger-2", {"x": 3.0, "y": 4.0}, model=CHARGER, observed_at=start_us),
-        op.create_twin("van-1", {"mileage": 1000}, model="Van", observed_at=start_us),
-        op.update_twin("van-1", {"mileage": 1250}, observed_at=start_us + 12 * HOUR_US),
+        op.create_twin("charger-1", set={"x": 0.0, "y": 0.0}, model=CHARGER, observed_at=start_us),
+        op.create_twin("charger-2", set={"x": 3.0, "y": 4.0}, model=CHARGER, observed_at=start_us),
+        op.create_twin("van-1", set={"mileage": 1000}, model="Van", observed_at=start_us),
+        op.update_twin("van-1", set={"mileage": 1250}, observed_at=start_us + 12 * HOUR_US),
         op.relate("charger-1", "charges", "van-1", observed_at=start_us + HOUR_US),
         op.put_rule("van-1", op.rule("everyone:device", [Permission.WRITE], path="reported")),
     )
 
 
 async def _add_hostile(ledger: Ledger):
-    values = {
+    values: dict[str, Any] = {
         "text": MARKUP,
         "hidden": "a\0b\u202ec" + "w" * 500,
         "table": {MARKUP: [MARKUP]},
@@ -103,9 +104,9 @@ async def _add_hostile(ledger: Ledger):
     }
     deadline_us = time.time_ns() // 1000 + HOUR_US
     return await ledger.submit(
-        op.create_twin("hostile", values, model=MARKUP),
-        op.update_twin("hostile", {"huge": -1.7e308}),
-        op.update_twin("hostile", {"late": 1}, observed_at=INT_MAX),
+        op.create_twin("hostile", set=values, model=MARKUP),
+        op.update_twin("hostile", set={"huge": -1.7e308}),
+        op.update_twin("hostile", set={"late": 1}, observed_at=INT_MAX),
         op.record("hostile", {"mood": [(deadline_us - 2 * HOUR_US, MARKUP)]}),
         op.relate("hostile", "haunts", "van-1"),
         op.send_command("hostile", "say", MARKUP, deadline=deadline_us),

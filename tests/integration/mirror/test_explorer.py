@@ -77,7 +77,7 @@ def site(tmp_path_factory) -> Iterator[Site]:
 
 def _height(mirror: MirrorRun) -> int:
     with closing(_database(mirror)) as database:
-        return database.execute("select coalesce(max(height), -1) from mirror").fetchone()[0]
+        return int(database.execute("select coalesce(max(height), -1) from mirror").fetchone()[0])
 
 
 def _database(mirror: MirrorRun) -> sqlite3.Connection:
@@ -86,7 +86,7 @@ def _database(mirror: MirrorRun) -> sqlite3.Connection:
 
 
 @pytest.fixture
-def page(tab) -> Page:  # noqa: F811
+def page(tab: Page) -> Page:  # noqa: F811
     return tab
 
 
@@ -138,7 +138,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
 
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
-    expect(card(page, "Proven")).to_contain_text("mileage of van-1 as 1,250")
+    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,250")
     expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
     page.keyboard.press("Tab")
@@ -147,7 +147,7 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     page.get_by_role("slider").press("Home")
     page.get_by_role("slider").press("ArrowRight")
     expect(page).to_have_url(re.compile(r"at=.*T00:15:00Z"))
-    expect(card(page, "Proven")).to_contain_text("mileage of van-1 as 1,000")
+    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,000")
     expect(page.locator(".figure")).to_have_text("1,000")
     expect(card(page, "History")).not_to_contain_text("1,250")
     expect(card(page, "Connected to")).not_to_contain_text("charger-1")
@@ -214,7 +214,9 @@ def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_pa
             expect(page.get_by_role("heading", level=1)).to_contain_text("copying")
             aside(asyncio.run, net.up())
             expect(page.get_by_role("main")).to_contain_text("There are no twins to show yet")
-            mirror.wait_for(aside(submit, net.layout, op.create_twin("van-2", {"seats": 3})).height)
+            mirror.wait_for(
+                aside(submit, net.layout, op.create_twin("van-2", set={"seats": 3})).height
+            )
             visit(page, f"{mirror.url}/twins")
             net.down()
             expect(page.get_by_role("alert")).to_contain_text("node is silent")

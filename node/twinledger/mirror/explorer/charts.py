@@ -76,7 +76,7 @@ def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
         "useUTC": True,
         "animation": False,
         "textStyle": {"fontFamily": "Roboto, sans-serif"},
-        "grid": {"left": 2, "right": 2, "top": 8, "bottom": 2},
+        "grid": {"left": 2, "right": 2, "top": 12, "bottom": 8},
         "tooltip": {"trigger": "axis", "confine": True, ":valueFormatter": _NUMBER},
         "xAxis": {
             "type": "time",
@@ -99,6 +99,7 @@ def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
                 "data": [],
                 "color": DATA_COLOUR,
                 "barMaxWidth": 24,
+                "barCategoryGap": "15%",
                 "symbol": "circle",
                 "symbolSize": 5,
                 "lineStyle": {"width": 2},

@@ -5,6 +5,7 @@
 
 import math
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Concatenate, NamedTuple, ParamSpec
 
 from twinledger.client.proofs import Proof
@@ -33,11 +34,13 @@ class Claim(NamedTuple):
         subject: The page's words for it, such as `tank-1 level 6.68 m`.
         file_stem: The beginning of the name of its file.
         check: Fetches and checks the proof, or raises LedgerError.
+        stressed: The part of the subject to print in bold; by default all of it.
     """
 
     subject: str
     file_stem: str
     check: Callable[[], Awaitable[Checked]]
+    stressed: str = ""
 
 
 def is_series(key: str) -> bool:
@@ -61,13 +64,21 @@ def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     """Returns the claim that a property or sample had a value, by its author."""
     name, amount = words.key(value.key), words.value(value.value, value.unit)
     verb = "set" if value.key.startswith("desired/") else "reported"
-    subject = (
-        f"{words.authors(value.origin.authors)} {verb} the {name} of {twin_id} as {amount},"
-        f" for {words.moment(value.time_us)}."
-    )
+    stressed = f"{twin_id}'s {name} as {amount}"
+    subject = f"For {words.moment(value.time_us)} {words.authors(value.origin.authors)} {verb} {stressed}."
     time_us = value.time_us if is_series(value.key) else None
     check = _by(visit, proving.prove_value, twin_id, value.key, value.version, time_us=time_us)
-    return Claim(subject, f"{twin_id}-{name}", check)
+    if value.version is None:  # the mirror lacks that block, and later the value may differ
+        check = partial(_check_unversioned, visit, twin_id, value)
+    return Claim(subject, f"{twin_id}-{name}", check, stressed)
+
+
+async def _check_unversioned(visit: Visit, twin_id: str, value: Value) -> Checked:
+    proof = await proving.prove_value(visit.mirror, visit.identity, twin_id, value.key)
+    leaf = proof.proven.claim.facts.get("leaf")
+    if not leaf or leaf["origin"]["transaction_id"] != value.origin.transaction_id.hex():
+        raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
+    return Checked(proof)
 
 
 def of_link(visit: Visit, link: Link) -> Claim:
@@ -102,6 +113,8 @@ def of_transaction(visit: Visit, transaction_id: bytes) -> Claim:
 
 def covered_us(twin: RankedTwin, period_us: int) -> int:
     """Returns the time that readings cover, if the last holds as long as the others on average."""
+    if twin.span is None:
+        return period_us
     spread_us = twin.span.latest_us - twin.span.earliest_us
     return min(period_us, spread_us + spread_us // max(1, twin.count - 1))
 
@@ -158,9 +171,9 @@ def of_reporter(visit: Visit, twin: RankedTwin) -> Claim:
     name = words.key(twin.key)
 
     async def check() -> Checked:
-        time_us = twin.span.latest_us
+        time_us = twin.span.latest_us if twin.span else None
         page = await visit.ask(samples.page, twin.id, twin.key, from_us=time_us, limit=1)
-        if not page.items:
+        if time_us is None or not page.items:
             raise LedgerError(Code.PRUNED, "the mirror has only the totals of these readings")
         (last,) = page.items
         exact_us = last.time_us if is_series(twin.key) else None

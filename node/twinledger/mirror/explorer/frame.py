@@ -1,6 +1,7 @@
 """The shell around every page: navigation, who is looking, and what to show instead of a page."""
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
@@ -21,6 +22,8 @@ from twinledger.mirror.web.visitors import login_of
 STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
 _PATIENCE_S: Final = 1.0
 """A page that takes longer is sent as far as it is, and says what it is still loading."""
+
+_logger = logging.getLogger(__name__)
 
 
 class Section(NamedTuple):
@@ -53,7 +56,7 @@ class Page(NamedTuple):
 
 
 class Heading(NamedTuple):
-    """The places in a heading to which a page can add: after the title, and at the right."""
+    """The parts of a heading to which a page can add: after the title, and at the right."""
 
     badges: Tag
     actions: Tag
@@ -98,6 +101,8 @@ def search_box(content: str = "") -> None:
 async def build(page: Page, request: Request) -> None:
     """Builds a page for a request."""
     client, visit = ui.context.client, Visit(request)
+    if client.content.parent_slot:  # Quasar's page would be a second <main>, around the navigation
+        client.content.parent_slot.parent.tag = "div"
     ui.add_head_html(f"<style>{STYLES}</style>")
     with Tag("div", "shell"):
         with Tag("div", "side"):
@@ -160,6 +165,11 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
             ui.context.client.status_code = status_of(error)
             with content.clear():
                 _refusal(visit, error)
+        except Exception:  # NiceGUI would show the exception's text to the visitor
+            _logger.exception("the page %s failed", page.path)
+            ui.context.client.status_code = HTTPStatus.INTERNAL_SERVER_ERROR
+            with content.clear():
+                _refusal(visit, LedgerError(Code.INTERNAL, "the mirror's log has the reason"))
         finally:
             if not waiting.is_deleted:
                 waiting.delete()

@@ -27,13 +27,11 @@ def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "bu
 
 
 async def _open(visit: Visit, claim: Claim) -> None:
-    # Not inside the button's list, which may be drawn anew while the dialog is open.
-    with ui.context.client.content, ui.dialog() as dialog, elements.card(classes="proof"):
+    with visit.overlay.clear(), ui.dialog() as dialog, elements.card(classes="proof"):
         body = Tag("div", "proof", aria_live="polite")
         with elements.line():
             elements.button("Close", dialog.close)
     dialog.props["aria-label"] = "Verification"
-    dialog.on("hide", dialog.delete)
     dialog.open()
     await explain(visit, claim, body)
 
@@ -74,10 +72,14 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         Tag("h2", "proven", "Proven")
         with elements.note("checked "):
             visit.age(words.now_us())
-    elements.line(claim.subject, "value")
     main, signed, *others = proven.summary
-    Tag("p", text=signed if brief else f"{shortened(main, _SENTENCE_MAX)} {signed}")
+    before, stressed, after = claim.subject.rpartition(claim.stressed or claim.subject)
+    with Tag("p", text=before):
+        elements.text(stressed, "name")
+        elements.text(after)
+        elements.text(f" {signed}" if brief else "")
     if not brief:
+        Tag("p", text=f"{shortened(main, _SENTENCE_MAX)} {signed}")
         for sentence in others[:_SENTENCES_MAX]:
             Tag("p", text=shortened(sentence, _SENTENCE_MAX))
     if checked.remark:

@@ -1,8 +1,10 @@
 """One open page: its questions to the mirror, its address, and its parts that reload."""
 
+import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from fastapi import Request
@@ -23,6 +25,13 @@ _TICK_S: Final = 2.0
 _REST: Final = 10
 """A live page waits this many times as long as its last reload took, so it cannot fill the pool."""
 _DIGITS_MAX: Final = 18
+_HOLDING: Final = {
+    "focusin": ("keyboard", True, "(e) => e.target.matches(':focus-visible') && emit()"),
+    "focusout": ("keyboard", False, "(e) => e.currentTarget.contains(e.relatedTarget) || emit()"),
+    "pointerenter": ("mouse", True, "(e) => e.pointerType === 'mouse' && emit()"),
+    "pointerleave": ("mouse", False, "() => emit()"),
+}
+"""The events with which a visitor begins or ends to hold a region still."""
 
 
 class Visit:
@@ -32,12 +41,14 @@ class Visit:
         request: The request for the page; its `path_params` name the twin or block.
         mirror: The mirror.
         parameters: The parameters of the page's address now.
+        overlay: Holds the one dialog, outside any list that may be drawn anew meanwhile.
     """
 
     def __init__(self, request: Request) -> None:
         self.request = request
         self.mirror = mirror_of(request)
         self.parameters = dict(request.query_params)
+        self.overlay = Tag("div")
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
         self._live: list[Callable[[], Awaitable[object]]] = []
@@ -89,7 +100,7 @@ class Visit:
         self._client.run_javascript(f"location.replace({json.dumps(address)})")
 
     def age(self, time_us: int) -> Tag:
-        """Adds `3 minutes ago`, which stays true while the page is open."""
+        """Adds `3 min ago`, which stays true while the page is open."""
         element = Tag("span", title=words.moment(time_us, seconds=True))
         element.write(words.age(time_us, words.now_us()))
         self._ages.append((element, time_us))
@@ -132,45 +143,39 @@ class Region(Generic[Answer]):
     ) -> None:
         self._load, self._draw = load, draw
         self._drawn: object = self
-        self._wanted = self._busy = self._focused = self._behind = False
-        with Tag("div", f"region {classes}") as self._box:
+        self._turn = asyncio.Lock()
+        self._wanted = self._behind = False
+        self._held_by: set[str] = set()
+        with Tag("div", f"region {classes}", tabindex=-1) as self._box:
             elements.loading(subject)
-        self._box.on("focusin", lambda: self._focus(inside=True), js_handler=_BY_KEYBOARD)
-        self._box.on("focusout", lambda: self._focus(inside=False), js_handler=_ON_LEAVING)
+        for event, (holder, begins, script) in _HOLDING.items():
+            self._box.on(event, partial(self._hold, holder, begins), [], js_handler=script)
 
     async def reload(self) -> None:
         """Loads and draws. Calls that come meanwhile are merged into one more round."""
         self._wanted = True
-        if self._busy:
-            return
-        self._busy = True
-        self._box.set(aria_busy=True)
-        try:
-            while self._wanted and not self._box.is_deleted:
-                self._wanted = self._behind = False
-                await self._round()
-        finally:
-            self._busy = False
-            self._box.set(aria_busy=None)
+        async with self._turn:
+            if not self._wanted or self._box.is_deleted:
+                return
+            self._wanted = self._behind = False
+            self._box.set(aria_busy=True)
+            try:
+                self.draw(await self._load())
+            except LedgerError as error:
+                self.draw(error)
+            finally:
+                self._box.set(aria_busy=None)
 
     async def keep_up(self) -> None:
-        """Reloads, but not under the keyboard's focus, which would be lost. For `Visit.follow`."""
+        """Reloads, but not while somebody aims at something in it. For `Visit.follow`."""
         self._behind = True
-        if not self._focused:
+        if not self._held_by:
             await self.reload()
 
-    async def _focus(self, *, inside: bool) -> None:
-        self._focused = inside
+    async def _hold(self, holder: str, begins: bool) -> None:
+        (self._held_by.add if begins else self._held_by.discard)(holder)
         if self._behind:
             await self.keep_up()
-
-    async def _round(self) -> None:
-        answer: Answer | LedgerError
-        try:
-            answer = await self._load()
-        except LedgerError as error:
-            answer = error
-        self.draw(answer)
 
     def draw(self, answer: Answer | LedgerError) -> None:
         """Draws an answer that is at hand, unless it is the one drawn last."""
@@ -181,7 +186,5 @@ class Region(Generic[Answer]):
                     elements.problem(answer)
                 else:
                     self._draw(answer)
-
-
-_BY_KEYBOARD: Final = "(event) => event.target.matches(':focus-visible') && emit()"
-_ON_LEAVING: Final = "(event) => event.currentTarget.contains(event.relatedTarget) || emit()"
+            if "keyboard" in self._held_by:  # the focused element is gone
+                self._box.client.run_javascript(f"getHtmlElement({self._box.id})?.focus()")

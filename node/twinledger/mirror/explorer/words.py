@@ -108,10 +108,10 @@ def duration(span_us: int) -> str:
 
 
 def age(time_us: int, present_us: int) -> str:
-    """Returns `3 minutes ago`; for a time that lies ahead, `in 6 days`."""
+    """Returns `3 min ago`; for a time that lies ahead, `in 6 days`."""
     if -MINUTE_US < present_us - time_us < SECOND_US:  # clocks differ a little
         return "just now"
-    span = duration(abs(present_us - time_us))
+    span = re.sub("minutes?", "min", duration(abs(present_us - time_us)))
     return f"{span} ago" if time_us < present_us else f"in {span}"
 
 

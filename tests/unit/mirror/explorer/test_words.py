@@ -59,7 +59,7 @@ def test_only_a_rate_adds_up_to_an_amount(rate, amount):
     [
         (-5 * SECOND_US, "just now"),
         (4 * SECOND_US, "4 s ago"),
-        (119 * SECOND_US, "1 minute ago"),
+        (119 * SECOND_US, "1 min ago"),
         (3 * HOUR_US, "3 hours ago"),
         (-6 * DAY_US, "in 6 days"),
     ],

@@ -41,7 +41,8 @@ class _Question(NamedTuple):
 
     @property
     def dates(self) -> str:
-        return words.period(self.from_us, self.to_us)
+        named = f"{self.period}, " if self.period in ("today", "yesterday") else ""
+        return named + words.period(self.from_us, self.to_us)
 
     def figure(self, twin: RankedTwin, order: str = "") -> tuple[float, str]:
         """Returns a twin's figure and its unit; by default the one by which it is ranked."""
@@ -78,7 +79,8 @@ async def show(visit: Visit) -> None:
     quantities = [each for each in choices.quantities if each.numeric]
     subtitle = "Which twin had the most in a period, who reported it, and the proof."
     with frame.heading("Compare", subtitle).actions:
-        twins.tabs(visit, "/compare")
+        twins.switch(visit, "List these twins", "/twins")
+    twins.kinds(visit, choices)
     with elements.form("/compare") as form:
         twins.model_and_owner(visit, choices)
     if not quantities:
@@ -160,14 +162,14 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
 
 def _reporters(twin: RankedTwin) -> str:
     others = "" if twin.reporters.complete else ", perhaps among others"
-    return words.authors(twin.reporters.authors) + others
+    return words.authors(twin.reporters.authors) + others if twin.span else "authors unknown here"
 
 
 def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> None:
     """Adds the answer in one sentence."""
     name, period = words.key(twin.key), (question.from_us, question.to_us)
     lead = {
-        _AMOUNT: f"the most {name} in all",
+        _AMOUNT: f"the most {name} in total",
         Statistic.MEAN: f"the highest mean {name}",
         Statistic.MAX: f"the highest {name}",
         Statistic.MIN: f"the lowest {name}",
@@ -177,8 +179,9 @@ def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> N
         with elements.line(classes="answer"):
             elements.line(words.value(*question.figure(twin)), "figure")
             with elements.line():
+                elements.text(f"Of {words.count(total, 'twin')}, ")
                 elements.twin_link(twin.id)
-                elements.text(f" had {lead} of {words.count(total, 'twin')}, {question.dates}.")
+                elements.text(f" had {lead}, {question.dates}.")
             readings = words.count(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
         with elements.line(classes="beside"):
@@ -194,21 +197,20 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
     ]
     headings = ("Twin", _ORDERS[question.order], "", *map(_ORDERS.__getitem__, others))
     largest = max(abs(question.figure(twin)[0]) for twin in ranked) or 1
-    numeric = [1, *range(3, len(headings)), len(headings) + 1]
-    with elements.table((*headings, "Reported by", ""), numeric) as cell:
+    with elements.table((*headings, "Reported by"), [1, *range(3, len(headings) + 1)]) as cell:
         for twin in ranked:
             figure, unit = question.figure(twin)
             with cell():
                 elements.twin_link(twin.id)
-            cell().classes("value").write(words.value(figure, unit))
+            with cell(), elements.line():
+                elements.text(words.value(figure, unit), "value")
+                if claims.is_series(twin.key):
+                    claim = claims.of_totals(visit, twin, question.from_us, question.to_us)
+                    verifying.button(visit, claim, classes="button slight")
             with cell():
                 elements.line(classes="meter").style(f"--part: {abs(figure) / largest:.3f}")
             for order in others:
                 cell().classes("quiet").write(words.value(*question.figure(twin, order)))
-            with cell().classes("inset"), elements.line():
+            with cell().classes("wraps"), elements.line():
                 elements.text(_reporters(twin))
                 verifying.button(visit, claims.of_reporter(visit, twin), classes="button slight")
-            with cell():
-                if claims.is_series(twin.key):
-                    claim = claims.of_totals(visit, twin, question.from_us, question.to_us)
-                    verifying.button(visit, claim)

@@ -22,6 +22,7 @@ class _Scale(NamedTuple):
 
 
 _SCALES: Final = {
+    "minutes": _Scale("10 min", "in 5 seconds", 5 * words.SECOND_US, 120),
     "hour": _Scale("1 h", "a minute", words.MINUTE_US, 60),
     "day": _Scale("24 h", "an hour", words.HOUR_US, 24),
     "month": _Scale("30 d", "a day", words.DAY_US, 30),
@@ -32,11 +33,13 @@ class _Glance(NamedTuple):
     overview: overview.Overview
     consortium: Consortium
     models: int
+    readings_today: int | None
 
 
 def _glance(view: View, progress: Progress) -> _Glance:
     summary, models = overview.overview(view, progress), menus.models_in_use(view)
-    return _Glance(summary, consortium.current(view), len(models))
+    (today,) = overview.rates(view, every_us=words.DAY_US, periods=1)
+    return _Glance(summary, consortium.current(view), len(models), today.samples)
 
 
 def _recent(view: View) -> list[sentences.Update]:
@@ -63,7 +66,7 @@ async def show(visit: Visit) -> None:
     figures.draw(glance)
     with elements.line(classes="columns level"):
         rates = _Rates(visit, glance.overview.newest.time_us)
-        with elements.card("Members", "and the newest block"):
+        with elements.card("Members", "who signed the newest block"):
             signers = Region("members", latest, lambda each: _members(visit, each), "")
     with elements.card("What happened last", "times in UTC"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
@@ -84,6 +87,8 @@ def _figures(visit: Visit, glance: _Glance) -> None:
             elements.figure(f"{counts.twins:,}", f"{words.noun(counts.twins, 'twin')} of {kinds}")
         with elements.link("", "/compare", "card"):
             label = f"{words.noun(counts.samples, 'reading')} in {counts.series:,} series"
+            if glance.readings_today is not None:
+                label = f"{words.noun(counts.samples, 'reading')}, {glance.readings_today:,} recorded today"
             elements.figure(f"{counts.samples:,}", label)
         with elements.link("", "/blocks", "card"):
             label = f"{words.noun(newest.height, 'block')}, the newest "
@@ -91,7 +96,7 @@ def _figures(visit: Visit, glance: _Glance) -> None:
                 visit.age(newest.time_us)
         with elements.link("", "/members", "card"):
             signed = f"{len(newest.certified_by)} of {counts.members}"
-            elements.figure(signed, "members signed the newest")
+            elements.figure(signed, "members signed the newest block")
 
 
 def _members(visit: Visit, glance: _Glance) -> None:
@@ -114,7 +119,9 @@ class _Rates:
 
     def __init__(self, visit: Visit, newest_us: int) -> None:
         quiet_us = words.now_us() - newest_us
-        fitting = (key for key, each in _SCALES.items() if quiet_us < each.every_us * each.periods)
+        fitting = (
+            key for key, each in _SCALES.items() if 2 * quiet_us < each.every_us * each.periods
+        )
         self._visit, self._scale = visit, next(fitting, "month")
         with elements.card(classes="rates"):
             with elements.line(classes="card-head"):

@@ -17,7 +17,7 @@ from twinledger.mirror.reading.answers import Span, TwinDetail, Value
 from twinledger.mirror.reading.view import View
 
 _CHARTS_MAX: Final = 3
-_HISTORY_PAGE: Final = 8
+_HISTORY_PAGE: Final = 5
 _SETTLED_S: Final = 0.6
 """The slider rests this long before the node is asked for a proof."""
 
@@ -88,11 +88,13 @@ class _TwinPage:
         with frame.columns() as (wide, narrow):
             with wide:
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
-                self._values = Region("its values", self._load_twin, self._draw_values)
-                with elements.card("History", "times in UTC"):
+                with elements.card("History", "times in UTC") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
+                self._values = Region("its values", self._load_twin, self._draw_values)
+            if not charted:
+                history_card.move(wide)
             with narrow:
-                self._proof = Tag("section", "card proof region")
+                self._proof = Tag("section", "card proof region brief")
                 self._around = Region("its surroundings", self._load_around, self._draw_around)
         earliest_us = span.earliest_us if span else words.now_us()
         self._slider = TimeSlider(visit, earliest_us, self.move)
@@ -156,7 +158,7 @@ class _TwinPage:
         for each in updates:
             sentences.update(self._visit, each, named=False)
         if older or self._older:
-            with elements.line(classes="entry"):
+            with elements.line(classes="entry beside"):
                 if self._older:
                     elements.button("Newest", lambda: self._turn(None))
                 if older:

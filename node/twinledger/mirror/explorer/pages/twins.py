@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
@@ -19,6 +20,7 @@ _COLUMNS_OF_A_MODEL: Final = 4
 _CANDIDATES: Final = 10
 """In a list of several models, each twin shows the first of so many values that it has."""
 _OPTIONS_MAX: Final = 200
+_CHIPS_MAX: Final = 8
 
 
 class Menus(NamedTuple):
@@ -43,18 +45,37 @@ def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
     return pairs + filters.search_terms(visit.parameter("q"))
 
 
-def model_and_owner(visit: Visit, choices: Menus) -> None:
-    """Adds the choices of a model and an owner to a form."""
-    names = [words.model(each.model) for each in choices.models[:_OPTIONS_MAX]]
-    models = {
+def _model_names(choices: Menus) -> dict[str, str]:
+    """Returns each model's short name, or its id where that is ambiguous, with its count."""
+    models = [each for each in choices.models[:_OPTIONS_MAX] if each.model]
+    names = [words.model(each.model) for each in models]
+    return {
         each.model: f"{name if names.count(name) == 1 else each.model} ({each.twins:,})"
-        for each, name in zip(choices.models, names, strict=False)
-        if each.model
+        for each, name in zip(models, names, strict=True)
     }
+
+
+def kinds(visit: Visit, choices: Menus) -> None:
+    """Adds the most used models as links. Choosing one drops the order."""
+    chosen, models = (
+        visit.parameter("model"),
+        dict(islice(_model_names(choices).items(), _CHIPS_MAX)),
+    )
+    with Tag("div", "chips kinds", role="group", aria_label="Kind"):
+        for model, name in {"": "All kinds", **models, **_kept(chosen, models)}.items():
+            link = elements.link(name, visit.address(model=model, after=None, sort=None), "chip")
+            link.set(aria_current=True if model == chosen else None)
+
+
+def model_and_owner(visit: Visit, choices: Menus) -> None:
+    """Adds the choice of an owner to a form, and of a model if `kinds` does not show them all."""
+    model, models, owner = visit.parameter("model"), _model_names(choices), visit.parameter("owner")
+    if len(models) > _CHIPS_MAX:
+        elements.choice("Kind", "model", {"": "All", **models, **_kept(model, models)}, model)
+    elif model:
+        Tag("input", type="hidden", name="model", value=model)
     owners = {name: name for name in choices.owners}
-    for label, name, options in (("Kind", "model", models), ("Owner", "owner", owners)):
-        chosen = visit.parameter(name)
-        elements.choice(label, name, {"": "All", **options, **_kept(chosen, options)}, chosen)
+    elements.choice("Owner", "owner", {"": "All", **owners, **_kept(owner, owners)}, owner)
 
 
 def _kept(chosen: str, options: Iterable[str]) -> dict[str, str]:
@@ -62,13 +83,10 @@ def _kept(chosen: str, options: Iterable[str]) -> dict[str, str]:
     return {chosen: chosen} if chosen and chosen not in options else {}
 
 
-def tabs(visit: Visit, current: str) -> None:
-    """Adds the links between the list and the comparison, which keep the filter."""
+def switch(visit: Visit, title: str, path: str) -> None:
+    """Adds the link between the list and the comparison, which keeps the filter."""
     kept = {name: visit.parameter(name) for name in ("q", "model", "owner")}
-    with elements.line(classes="chips"):
-        for title, path in (("List", "/twins"), ("Compare over a period", "/compare")):
-            link = elements.link(title, elements.address(path, kept), "chip")
-            link.set(aria_current="page" if path == current else None)
+    elements.link(title, elements.address(path, kept), "button")
 
 
 class _Listing(NamedTuple):
@@ -95,9 +113,10 @@ async def show(visit: Visit) -> None:
     choices = await visit.ask(load_menus, visit.parameter("model"))
     sort, after = visit.parameter("sort", "id"), visit.parameter("after") or None
     with frame.heading("Twins").actions:
-        tabs(visit, "/twins")
+        switch(visit, "Compare over a period", "/compare")
+    kinds(visit, choices)
     with elements.form("/twins", role="search"):
-        hint = "part of an id, or a test like weight>5"
+        hint = "part of an id, or a test like speed>5"
         elements.field("Search", "q", visit.parameter("q"), "search", placeholder=hint)
         model_and_owner(visit, choices)
         orders = {"id": "Id, A to Z", "-id": "Id, Z to A"}
@@ -157,6 +176,7 @@ def _first_value(
     visit: Visit, twin: ListedTwin, value: Value | None, cells: tuple[Tag, Tag, Tag]
 ) -> None:
     if value is None:
+        cells[0].classes("note").write("none")
         return
     with cells[0], elements.line():
         elements.text(f"{words.key(value.key)} ", "quiet")
