@@ -65,7 +65,8 @@ def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     name, amount = words.key(value.key), words.value(value.value, value.unit)
     verb = "set" if value.key.startswith("desired/") else "reported"
     stressed = f"{twin_id}'s {name} as {amount}"
-    subject = f"For {words.moment(value.time_us)} {words.authors(value.origin.authors)} {verb} {stressed}."
+    authors = words.authors(value.origin.authors)
+    subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
     time_us = value.time_us if is_series(value.key) else None
     check = _by(visit, proving.prove_value, twin_id, value.key, value.version, time_us=time_us)
     if value.version is None:  # the mirror lacks that block, and later the value may differ

@@ -68,11 +68,7 @@ class TimeSlider:
 
     def _describe(self) -> None:
         seconds = self._step_us < MINUTE_US
-        label = (
-            "Now; drag to look back"
-            if self.at_us is None
-            else words.moment(self.at_us, seconds=seconds)
-        )
+        label = "Now" if self.at_us is None else words.moment(self.at_us, seconds=seconds)
         self._label.write(label)
         self._input.set(aria_valuetext=label)
 

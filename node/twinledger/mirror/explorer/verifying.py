@@ -16,6 +16,7 @@ from twinledger.mirror.explorer.visit import Visit
 
 _SENTENCES_MAX: Final = 6
 _SENTENCE_MAX: Final = 1_000
+_LIMITS_STATED: Final = 2
 _NAME_MAX: Final = 100
 
 
@@ -27,10 +28,9 @@ def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "bu
 
 
 async def _open(visit: Visit, claim: Claim) -> None:
-    with visit.overlay.clear(), ui.dialog() as dialog, elements.card(classes="proof"):
+    with visit.overlay.clear(), ui.dialog() as dialog, elements.line(classes="card"):
         body = Tag("div", "proof", aria_live="polite")
-        with elements.line():
-            elements.button("Close", dialog.close)
+        elements.button("", dialog.close, "close-dialog", aria_label="Close")
     dialog.props["aria-label"] = "Verification"
     dialog.open()
     await explain(visit, claim, body)
@@ -77,19 +77,22 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
     with Tag("p", text=before):
         elements.text(stressed, "name")
         elements.text(after)
-        elements.text(f" {signed}" if brief else "")
-    if not brief:
+    if brief:
+        Tag("p", text=signed)
+    else:
         Tag("p", text=f"{shortened(main, _SENTENCE_MAX)} {signed}")
         for sentence in others[:_SENTENCES_MAX]:
             Tag("p", text=shortened(sentence, _SENTENCE_MAX))
     if checked.remark:
         Tag("p", text=checked.remark)
-    first, *limits = proven.not_proven
-    elements.note(f"Not proven: {first[0].lower()}{first[1:]}")
+    stated = 1 if brief else _LIMITS_STATED
+    with elements.line():
+        for limit in proven.not_proven[:stated]:
+            elements.note(f"Not proven: {limit[0].lower()}{limit[1:]}")
     with Tag("details"):
         Tag("summary", text="What else is not proven, and who signed")
         with Tag("ul", "note"):
-            for limit in limits:
+            for limit in proven.not_proven[stated:]:
                 Tag("li", text=limit)
         for member, signature in proven.signatures:
             elements.note(f"{member}: {signature}")

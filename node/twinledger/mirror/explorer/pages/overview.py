@@ -22,10 +22,10 @@ class _Scale(NamedTuple):
 
 
 _SCALES: Final = {
-    "minutes": _Scale("10 min", "in 5 seconds", 5 * words.SECOND_US, 120),
-    "hour": _Scale("1 h", "a minute", words.MINUTE_US, 60),
-    "day": _Scale("24 h", "an hour", words.HOUR_US, 24),
-    "month": _Scale("30 d", "a day", words.DAY_US, 30),
+    "minutes": _Scale("10 min", "per 5 seconds", 5 * words.SECOND_US, 120),
+    "hour": _Scale("1 h", "per minute", words.MINUTE_US, 60),
+    "day": _Scale("24 h", "per hour", words.HOUR_US, 24),
+    "month": _Scale("30 d", "per day", words.DAY_US, 30),
 }
 
 
@@ -86,10 +86,10 @@ def _figures(visit: Visit, glance: _Glance) -> None:
             kinds = words.count(glance.models, "kind")
             elements.figure(f"{counts.twins:,}", f"{words.noun(counts.twins, 'twin')} of {kinds}")
         with elements.link("", "/compare", "card"):
-            label = f"{words.noun(counts.samples, 'reading')} in {counts.series:,} series"
-            if glance.readings_today is not None:
-                label = f"{words.noun(counts.samples, 'reading')}, {glance.readings_today:,} recorded today"
-            elements.figure(f"{counts.samples:,}", label)
+            today, detail = glance.readings_today, f" in {counts.series:,} series"
+            if today is not None and counts.samples:
+                detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
+            elements.figure(f"{counts.samples:,}", words.noun(counts.samples, "reading") + detail)
         with elements.link("", "/blocks", "card"):
             label = f"{words.noun(newest.height, 'block')}, the newest "
             with elements.figure(f"{newest.height:,}", label):
