@@ -62,6 +62,13 @@ def delete(connection: Connection, table: Table, keys: Sequence[Values]) -> None
         _execute_many(connection, f"DELETE FROM {table.name} WHERE {condition}", keys)
 
 
+def first_row(connection: Connection, query: str, parameters: Values) -> Values | None:
+    """Returns the first row of a query that is run very often. It has ? for each parameter."""
+    statement = query if is_sqlite(connection) else query.replace("?", "%s")
+    rows: list[Values] = driver_of(connection).execute(statement, parameters).fetchall()
+    return rows[0] if rows else None
+
+
 def _insertion(table: Table) -> str:
     marks = ", ".join("?" * len(table.columns))
     return f"INSERT INTO {table.name} ({_names(table.columns)}) VALUES ({marks})"

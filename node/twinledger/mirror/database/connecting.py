@@ -179,6 +179,8 @@ class Database:
             "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET jit = off;"
             "SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0"
         )
+        # Tables grow within one statement here, so a plan that suits an empty one takes hours.
+        connection.exec_driver_sql("SET enable_seqscan = off")
         connection.commit()
 
     def _connect(self, **options: Any) -> Any:

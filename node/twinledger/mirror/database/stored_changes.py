@@ -6,6 +6,7 @@ time of the copy. A property or relationship keeps its origin. A removal or a tw
 none, and is dated at the last pruned block: by then it had happened.
 """
 
+import string
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any, Final
@@ -17,7 +18,6 @@ from sqlalchemy import (
     Select,
     Table,
     and_,
-    bindparam,
     case,
     exists,
     false,
@@ -31,6 +31,7 @@ from sqlalchemy import (
 from sqlalchemy.dialects import postgresql, sqlite
 
 from twinledger.ledger.state import StateView
+from twinledger.mirror.database.bulk import first_row
 from twinledger.mirror.database.changes import ABSENT, Previous
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.position import Position
@@ -40,26 +41,21 @@ from twinledger.mirror.database.schema import (
     properties,
     relationships,
     twins,
-    updates,
 )
 from twinledger.twins.models.records import find_model
 
 _MODELS_CACHED: Final = 64
+_RELATIONSHIP_CHARACTERS: Final = string.ascii_letters + string.digits + "_."
 _VALUE: Final = ("type", "number", "text", "json")
 _ORIGIN: Final = (
     *("authors", "observed_at_us", "block_time_us"),
     *("height", "transaction_index", "transaction_id"),
 )
-_BEFORE: Final = (
-    select(changes.c.json, changes.c.removed, changes.c.height)
-    .where(changes.c.twin_id == bindparam("twin_id"), changes.c.key == bindparam("key"))
-    .where(changes.c.version < bindparam("version"))
-    .order_by(changes.c.version.desc())
-    .limit(1)
-)
-_CREATED: Final = select(updates.c.height).where(
-    updates.c.twin_id == bindparam("twin_id"), updates.c.version == 1
-)
+_BEFORE: Final = """
+    SELECT json, removed, height FROM changes WHERE twin_id = ? AND key = ? AND version < ?
+    ORDER BY version DESC LIMIT 1
+"""
+_CREATED: Final = "SELECT height FROM updates WHERE twin_id = ? AND version = 1 AND height >= ?"
 
 
 class StoredPast:
@@ -73,14 +69,14 @@ class StoredPast:
 
     def previous(self, twin_id: str, key: str, version: int) -> Previous | None:
         """Returns the value of a twin's part before a version, or None if it is not known."""
-        part = {"twin_id": twin_id, "key": key, "version": version}
-        row = self._connection.execute(_BEFORE, part).first()
-        if row is not None:
-            known = row.height >= self._known_from and (row.removed or row.json is not None)
-            return Previous(row.json) if known else None
-        if self._known_from and (self._connection.scalar(_CREATED, part) or 0) < self._known_from:
-            return None
-        return ABSENT
+        if row := first_row(self._connection, _BEFORE, (twin_id, key, version)):
+            text, removed, height = row
+            is_known = height >= self._known_from and (removed or text is not None)
+            return Previous(text) if is_known else None
+        if self._known_from == 0:
+            return ABSENT
+        is_newer = first_row(self._connection, _CREATED, (twin_id, self._known_from))
+        return ABSENT if is_newer else None
 
 
 def complete_changes(connection: Connection, position: Position) -> None:
@@ -170,9 +166,13 @@ def _lacking_removals(undated: list[Any]) -> Select[Any]:
             owned, properties.c.path == after(f"{section}/")
         )
 
+    # The databases share no function that splits a text, and only whole columns use the key.
+    rest = after("relationship/")
+    from_slash = func.ltrim(rest, _RELATIONSHIP_CHARACTERS)
     lacks_relationship = begins("relationship/") & ~exists().where(
         relationships.c.source_id == twin_id,
-        relationships.c.name + "/" + relationships.c.target_id == after("relationship/"),
+        relationships.c.name == func.substr(rest, 1, func.length(rest) - func.length(from_slash)),
+        relationships.c.target_id == func.substr(from_slash, 2),
     )
     superseded = exists().where(
         later.c.twin_id == twin_id, later.c.key == key, later.c.version > last.c.version

@@ -29,7 +29,13 @@ from twinledger.mirror.database.views import view_definitions
 
 CHUNK_BYTES: Final = 4 << 20
 """How much of a state is copied in one SQL transaction."""
-_CACHE_KIB: Final = 64 << 10
+_SQLITE_SETTINGS: Final = (
+    "journal_mode = WAL",
+    f"journal_size_limit = {WAL_BYTES_MAX}",
+    "synchronous = FULL",  # the node may prune what the mirror has confirmed
+    "cache_size = -65536",  # KiB
+    "secure_delete = FAST",  # or emptying a table would write all of its pages to the log
+)
 _EMPTY: Final = {
     "height": None,
     "history_from": 0,
@@ -195,9 +201,7 @@ class Writer:
             detail = f"{self._database.name} has the chain id {excerpt(str(chain_id))}"
             raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, detail)
         if self._database.path is not None:
-            # FULL, because the node may prune what the mirror has confirmed.
-            settings = ("journal_mode = WAL", "synchronous = FULL", f"cache_size = -{_CACHE_KIB}")
-            for setting in (*settings, f"journal_size_limit = {WAL_BYTES_MAX}"):
+            for setting in _SQLITE_SETTINGS:
                 connection.exec_driver_sql(f"PRAGMA {setting}").close()
         connection.commit()
         if chain_id is None:

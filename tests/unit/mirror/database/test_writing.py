@@ -17,6 +17,8 @@ from tests.unit.mirror.database.story import (
     values,
     without_writes,
 )
+from twinledger.consortium.members import Consortium
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import state, writing
 from twinledger.mirror.database.blocks import Body
@@ -230,3 +232,18 @@ def test_a_reader_keeps_its_snapshot_while_the_state_is_replaced(filled, writer,
         assert [key for key, _ in stored.scan(b"twin/p")] == [b"twin/pump"]
         assert stored.get(b"twin/pump") == dict(story().states[-1])[b"twin/pump"]
         assert stored.get(b"twin/pum") is None
+
+
+def test_rows_that_a_record_no_longer_has_are_removed(database, writer):
+    writer.append(story().blocks[:4])
+    consortium = Consortium.decode(dict(story().states[3])[b"consortium"])
+    writes = {
+        b"consortium": replace(consortium, members=consortium.members[1:]).encode(),
+        b"dead-member/maker": encode(4),
+        b"policy/pump": None,
+    }
+    writer.append([replace(story().blocks[4], writes=writes)])
+    assert rows(database, "SELECT name FROM members") == [("utility",)]
+    assert rows(database, "SELECT node_id FROM nodes") == [("utility-1",)]
+    assert rows(database, "SELECT identity FROM v_identities WHERE revoked") == [("maker/admin",)]
+    assert rows(database, "SELECT * FROM rules") == []
