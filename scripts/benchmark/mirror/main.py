@@ -11,11 +11,12 @@ import psycopg
 
 from scripts.benchmark.main import machine
 
-from . import replay
+from . import questions, replay
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "replay": replay.measure,
+    "questions": questions.measure,
 }
 
 

@@ -51,8 +51,8 @@ def page(
     check_limit(limit)
     if len(columns) > COLUMNS_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {COLUMNS_MAX} columns")
-    keys = {path: keys_of(path) for path in columns}
     paging = Paging.resume(view, after, (where, sort), *sorting.POSITION_TYPES)
+    keys = {path: Selection.of(paging.view, where).keys(path) for path in columns}
     start = sorting.Position(*paging.position) if paging.position else None
     positions = sorting.following(paging.view, where, sort, start, limit + 1)
     listed, last = split(positions, limit, tuple)
@@ -116,7 +116,10 @@ def _listed(
     view: View, ids: Sequence[str], columns: dict[str, tuple[str, ...]]
 ) -> Iterator[ListedTwin]:
     moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), fetching.Models(view)
-    fields = [moment.field(twin.c.twin_id, name) for name in ("model", "owner", "retired")]
+    fields = [
+        moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
+        for name in ("model", "owner", "retired")
+    ]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
     by_key = {key: _values(moment, ids, key) for keys in columns.values() for key in keys}

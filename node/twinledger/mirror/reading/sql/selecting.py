@@ -111,10 +111,13 @@ class Selection:
             return and_(twin.c.twin_id.in_(narrowest), self.includes(twin.c.twin_id))
         if self.moment.from_history:
             return self.includes(twin.c.twin_id)
-        # As plain columns, the model and the owner are found by their indexes, in order of id.
-        fields = [twin.c[name] == wanted for name, wanted in self._fields()]
         rest = replace(self, where=replace(self.where, model=None, owner=None, retired=None))
-        return and_(*fields, rest.includes(twin.c.twin_id))
+        return and_(*self.by_fields(twin), rest.includes(twin.c.twin_id))
+
+    def by_fields(self, twin: FromClause) -> list[Sql]:
+        """Returns conditions on the columns of `twins`, whose indexes are in order of id."""
+        fields = () if self.moment.from_history else self._fields()
+        return [twin.c[name] == wanted for name, wanted in fields]
 
     def includes(self, twin_id: Sql) -> Sql:
         """Returns the condition on a twin's id, by lookups alone."""
@@ -133,8 +136,13 @@ class Selection:
         if self.changed:
             update = alias(schema.updates, "narrowest")
             return select(update.c.twin_id).where(update.c.height > self.view.height)
-        best = None
-        for superset in self.supersets():
+        best, twin = None, alias(schema.twins, "narrowest")
+        by_field = [
+            select(twin.c.twin_id).where(twin.c[name] == wanted)
+            for name, wanted in self._fields()
+            if name != "retired" and not self.moment.from_history
+        ]
+        for superset in (*self.supersets(), *by_field):
             first = superset.limit(few).subquery()
             size = self.view.scalar(select(func.count()).select_from(first))
             if size < few:
@@ -142,7 +150,7 @@ class Selection:
         return best
 
     def supersets(self) -> list[Ids]:
-        """Returns queries by index, each of which includes all selected twins."""
+        """Returns queries by rights and by values, each of which includes all selected twins."""
         queries: list[Ids] = [] if self.view.visibility.whole else [rights.candidates(self.view)]
         if self.moment.from_history:
             return queries
@@ -150,9 +158,7 @@ class Selection:
             if condition.operator is not Operator.EXISTS or condition.operand:
                 rows = (Rows.current(key, "indexed") for key in self.keys(condition.path))
                 queries.append(union_all(*(_indexed_ids(each, condition) for each in rows)))
-        twin = alias(schema.twins, "supersets")
-        indexed = [(name, wanted) for name, wanted in self._fields() if name != "retired"]
-        return queries + [select(twin.c.twin_id).where(twin.c[n] == text) for n, text in indexed]
+        return queries
 
     def _fields(self) -> Sequence[tuple[str, object]]:
         wanted = {name: getattr(self.where, name) for name in ("model", "owner", "retired")}

@@ -22,8 +22,9 @@ from twinledger.mirror.reading.view import View
 
 FEW_TO_SORT: Final = 3_000
 """Fewer twins than this are best looked up one by one, and then sorted."""
-WALK: Final = 6_000
+WALK: Final = 3_000
 """The twins that are tried in order of id before the indexes are asked where matches begin."""
+_BATCH_MAX: Final = 5_000
 
 
 class Stage(IntEnum):
@@ -100,11 +101,12 @@ class _Search:
         numeric = stage is Stage.NUMBERS
         for query in self._by_value(self.path, stage):
             key, twin_id = query.selected_columns
+            rest: list[Sql] = []
             if after is not None:
                 last = after.number if numeric else after.text
                 pair = self._beyond(tuple_(key, twin_id), tuple_(last, after.twin_id))
-                query = query.where(key <= last if self.descending else key >= last, pair)  # noqa: PLW2901
-            for value, each in self._first(query, limit):
+                rest = [key <= last if self.descending else key >= last, pair]
+            for value, each in self._first(query.where(*rest), limit):
                 yield Position(stage, value if numeric else 0.0, "" if numeric else value, each)
 
     def _by_value(self, path: str, stage: Stage) -> Iterator[Select[Any, Any]]:
@@ -132,51 +134,71 @@ class _Search:
             )
 
     def _by_id(self, after: str | None, limit: int) -> list[str]:
-        selection, twin = self.selection, alias(schema.twins, "by_id")
-        twin_id, narrowest = twin.c.twin_id, selection.narrowest(selecting.FEW)
-        query = select(twin_id).where(
-            self._without_key(twin_id), selection.of_twins(twin, narrowest)
-        )
-        rest = true() if after is None else self._beyond(twin_id, after)
-        supersets = [] if narrowest is not None else selection.supersets()
-        border = None
+        narrowest = self.selection.narrowest(selecting.FEW)
+        if narrowest is None:
+            return self._by_walking(after, limit)
+        # PostgreSQL would test all candidates before it sorts them, so they come in batches.
+        twin, candidate = alias(schema.twins, "tested"), narrowest.subquery().c.twin_id
+        query = select(twin.c.twin_id).where(*self._tests(twin.c.twin_id))
+        query = query.where(self.selection.includes(twin.c.twin_id))
+        result, size = list[str](), limit
+        while len(result) < limit:
+            batch = self._ids(select(candidate).where(self._after(candidate, after)), size)
+            if batch:
+                result += self._ids(query.where(twin.c.twin_id.in_(batch)), limit - len(result))
+            if len(batch) < size:
+                break
+            after, size = batch[-1], min(4 * size, _BATCH_MAX)
+        return result
+
+    def _by_walking(self, after: str | None, limit: int) -> list[str]:
+        selection, twin = self.selection, alias(schema.twins, "walked")
+        twin_id, supersets = twin.c.twin_id, selection.supersets()
+        query = select(twin_id).where(*self._tests(twin_id), selection.of_twins(twin, None))
+        rest, border = self._after(twin_id, after), None
         if supersets:
-            border = selection.view.scalar(
-                self._ordered(select(twin_id).where(rest)).offset(WALK).limit(1)
-            )
+            ahead = select(twin_id).where(rest, *selection.by_fields(twin))
+            border = selection.view.scalar(self._ordered(ahead).offset(WALK).limit(1))
         if border is None:
-            return [row[0] for row in self._first(query.where(rest), limit)]
-        rows = [*self._first(query.where(rest, ~self._beyond(twin_id, border)), limit)]
+            return self._ids(query.where(rest), limit)
+        ids = self._ids(query.where(rest, ~self._beyond(twin_id, border)), limit)
         # Ids often tell the kind of a twin, so even many matches can all lie far ahead.
-        if len(rows) < limit and (start := self._start(supersets, border)) is not None:
+        if len(ids) < limit and (start := self._start(supersets, border)) is not None:
             onwards = twin_id <= start if self.descending else twin_id >= start
-            rows += self._first(query.where(onwards), limit - len(rows))
-        return [row[0] for row in rows]
+            ids += self._ids(query.where(onwards), limit - len(ids))
+        return ids
 
     def _start(self, supersets: Sequence[Ids], border: str) -> str | None:
         """Returns an id beyond a border, before which nothing matches; None if nothing does."""
         starts: list[str] = []
         for superset in supersets:
             twin_id = superset.subquery().c.twin_id
-            # The concatenation keeps the database from walking the primary key instead.
-            nearest = (func.max if self.descending else func.min)(twin_id + "")
-            start = self.selection.view.scalar(
-                select(nearest).where(self._beyond(twin_id + "", border))
+            # As a WHERE, the border could lead the database to walk the primary key instead.
+            nearest = (func.max if self.descending else func.min)(
+                case((self._beyond(twin_id, border), twin_id))
             )
+            start = self.selection.view.scalar(select(nearest))
             if start is None:
                 return None
             starts.append(start)
         return min(starts) if self.descending else max(starts)
 
-    def _without_key(self, twin_id: Sql) -> Sql:
+    def _tests(self, twin_id: Sql) -> list[Sql]:
+        """Returns the conditions that a twin belongs to the last stage."""
         if self.path is None:
-            return true()
+            return []
         sortable = self.selection.moment.value(
             twin_id,
             self.selection.keys(self.path),
             lambda table: case((table.c.number.is_not(None) | table.c.text.is_not(None), 1)),
         )
-        return sortable.is_(None)
+        return [sortable.is_(None)]
+
+    def _after(self, twin_id: Sql, after: str | None) -> Sql:
+        return true() if after is None else self._beyond(twin_id, after)
+
+    def _ids(self, query: Select[Any], limit: int) -> list[str]:
+        return [twin_id for (twin_id,) in self._first(query, limit)]
 
     def _beyond(self, left: Sql, right: object) -> Sql:
         return left < right if self.descending else left > right

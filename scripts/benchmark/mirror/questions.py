@@ -1,0 +1,173 @@
+"""Times filters over many twins and charts of many samples. The tables are filled directly."""
+
+import math
+import random
+import statistics
+import time
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from itertools import groupby, islice
+from typing import Final
+
+from sqlalchemy import Connection, Table, update
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
+from twinledger.ledger.limits import DAY_US, WIDEST_LIMITS
+from twinledger.ledger.names import IdentityName, MemberName, TwinId
+from twinledger.ledger.roles import Role
+from twinledger.mirror.database import bulk, schema, values
+from twinledger.mirror.database.connecting import Database, is_sqlite
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.reading import samples, twins
+from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.totals import HOUR_US
+
+from .parts import Figure, Setting
+
+AUDITOR: Final = IdentityName("city/auditor")
+OPERATOR: Final = IdentityName("maker/operator")
+"""It sees its member's twins: one in a hundred."""
+LISTS: Final = (
+    ("pressure>9.9999", "id"),
+    ("pressure>9.9", "id"),
+    ("pressure>9.7", "id"),
+    ("pressure>5", "id"),
+    ("status=broken", "id"),
+    ("flow>5", "id"),
+    ("model=pump pressure>5", "id"),
+    ("model=pump pressure>9.99", "id"),
+    ("pressure>5", "-pressure"),
+    ("model=pump", "-pressure"),
+    ("status=broken", "pressure"),
+)
+"""Filters and orders. Pressures lie between 0 and 10; only the last tenth are pumps, with flows."""
+
+_HEIGHT: Final = 2
+_START_US: Final = 20_000 * DAY_US
+_ORIGIN: Final = ("city/gateway", None, _START_US, 1, 0, "00" * 32)
+_SERIES: Final = {"year": 365 * DAY_US, "burst": 3 * HOUR_US}
+_BROKEN: Final = 0.001
+_TRIES: Final = 5
+
+
+def measure(setting: Setting) -> Iterator[Figure]:
+    """Yields the median time of each question."""
+    size, database = setting.scaled(1_000_000), Database.open(setting.database)
+    try:
+        fill(database, size)
+        for text, sort in LISTS:
+            where = parse_search(text)
+            page = partial(twins.page, where=where, sort=sort, columns=["pressure"], limit=50)
+            name = f"50 of {size:,} twins with {text}, by {sort}"
+            yield Figure(name, _median_ms(database, page), "ms", "under 50 ms")
+        page = partial(twins.page, where=parse_search("pressure>5"), limit=50)
+        earlier = _median_ms(database, lambda view: page(view.at(_HEIGHT - 1)))
+        yield Figure("pressure>5 at an earlier height", earlier, "ms")
+        yield Figure("pressure>5 for an operator", _median_ms(database, page, OPERATOR), "ms")
+        search = partial(twins.page, where=parse_search("nothing"))
+        yield Figure("a part of an id that no twin has", _median_ms(database, search), "ms")
+        for series in _SERIES:
+            chart = partial(samples.chart, twin_id=_twin(0, size).twin_id, path=series)
+            name = f"a chart of {size:,} samples of a {series}"
+            yield Figure(name, _median_ms(database, chart), "ms", "under 1,000 ms")
+    finally:
+        database.close()
+
+
+def _median_ms(
+    database: Database, question: Callable[[View], object], identity: str = AUDITOR
+) -> float:
+    times = []
+    for _ in range(_TRIES):
+        begun = time.perf_counter()
+        with database.reading(None) as connection:
+            question(View.open(connection, identity, _START_US))
+        times.append(time.perf_counter() - begun)
+    return 1_000 * statistics.median(times)
+
+
+def fill(database: Database, size: int) -> None:
+    """Fills an empty database with so many twins, and two series of so many samples."""
+    writer = Writer(database, bytes(32))
+    writer.position()  # creates the tables
+    writer.close()
+    with database.writing() as connection:
+        connection.exec_driver_sql("BEGIN" if is_sqlite(connection) else "SELECT 1")
+        _fill_frame(connection)
+        every = partial(map, partial(_twin, size=size), range(size))
+        _insert(connection, schema.records, ((twin_key(t.twin_id), t.encode()) for t in every()))
+        _insert(
+            connection,
+            schema.twins,
+            ((t.twin_id, t.model, t.owner, 1, False, None) for t in every()),
+        )
+        _insert(connection, schema.properties, _properties(every()))
+        for name, length_us in _SERIES.items():
+            _fill_series(connection, (_twin(0, size).twin_id, name), length_us, size)
+        connection.commit()
+        if not is_sqlite(connection):  # as its autovacuum would have done by now
+            connection.execution_options(isolation_level="AUTOCOMMIT")
+            for table in (schema.twins, schema.properties, schema.samples, schema.totals):
+                connection.exec_driver_sql(f"VACUUM ANALYZE {table.name}")
+
+
+def _fill_frame(connection: Connection) -> None:
+    """Adds the blocks and the readers."""
+    readers = [
+        IdentityRecord(AUDITOR, bytes(32), Role.AUDITOR),
+        IdentityRecord(OPERATOR, bytes(32), Role.OPERATOR),
+    ]
+    consortium = Consortium(
+        "bench", tuple(Member(each.member, (), ()) for each in readers), WIDEST_LIMITS
+    )
+    records = [(CONSORTIUM_KEY, consortium.encode()), *((r.key, r.encode()) for r in readers)]
+    _insert(connection, schema.records, records)
+    block = {"time_us": _START_US, "hash": "", "certified_by": "", "header": b""}
+    connection.execute(schema.blocks.insert(), [block | {"height": h} for h in range(_HEIGHT + 1)])
+    connection.execute(update(schema.mirror).values(height=_HEIGHT, history_from=0))
+
+
+def _twin(number: int, size: int) -> TwinRecord:
+    model = "pump" if number >= 0.9 * size else "junction"
+    owner = MemberName("maker" if number % 100 == 1 else "city")
+    twin_id = TwinId(f"{model}-{number:07}")
+    return TwinRecord(twin_id, model, owner, 1, bytes(32), False, None, 2, bytes(32), 1)
+
+
+def _properties(every: Iterable[TwinRecord]) -> Iterator[Values]:
+    chance = random.Random(17).random  # noqa: S311 - no secret
+    for twin in every:
+        held: dict[str, float | str] = {"flow": 10 * chance()} if twin.model == "pump" else {}
+        held |= {"pressure": 10 * chance(), "status": "broken" if chance() < _BROKEN else "ok"}
+        for path, value in held.items():
+            yield twin.twin_id, "reported", path, *values.columns(value), *_ORIGIN
+
+
+def _fill_series(connection: Connection, key: tuple[str, str], length_us: int, size: int) -> None:
+    pairs = [(_START_US + index * length_us // size, math.sin(index)) for index in range(size)]
+    rows = ((*key, time_us, 1, 0, *values.sample_columns(n), 1) for time_us, n in pairs)
+    _insert(connection, schema.samples, rows)
+    last = (*key, size, _START_US, pairs[-1][0], *values.columns(pairs[-1][1]), *_ORIGIN)
+    _insert(connection, schema.series, [last])
+    for period, period_us in (("hour", HOUR_US), ("day", DAY_US)):
+        totals = []
+        for start, group in groupby(pairs, partial(_period_start, period_us)):
+            numbers = [number for _, number in group]
+            figures = len(numbers), len(numbers), min(numbers), max(numbers), sum(numbers)
+            totals.append((*key, period, start, *figures))
+        _insert(connection, schema.totals, totals)
+
+
+def _period_start(period_us: int, sample: tuple[int, float]) -> int:
+    return sample[0] - sample[0] % period_us
+
+
+def _insert(connection: Connection, table: Table, rows: Iterable[Values]) -> None:
+    rest = iter(rows)
+    while batch := list(islice(rest, 50_000)):
+        bulk.insert(connection, table, batch)
