@@ -7,6 +7,7 @@ from typing import Final
 from sqlalchemy import and_, func, select, union_all
 
 from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value
@@ -61,6 +62,7 @@ def page(
 
 def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
     """Returns the number of twins that meet a filter, but no more than `most`."""
+    check_limit(most, INT_MAX, "most")
     ids = union_all(*(part.ids() for part in Selection.parts(view, where)))
     return int(view.scalar(select(func.count()).select_from(ids.limit(most).subquery())))
 

@@ -1,0 +1,89 @@
+"""Who may ask, and in which turn."""
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any, cast
+
+import pytest
+
+from tests.unit.execution.chain import START_US, signer
+from tests.unit.mirror.database.story import refused
+from tests.unit.mirror.mirrored import Mirrored
+from twinledger.client import operations
+from twinledger.ledger.errors import Code
+from twinledger.ledger.roles import Role
+from twinledger.mirror.reading import turns, twins
+from twinledger.mirror.reading.mirror import THREADS, Mirror
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import Permission
+
+GUEST = "utility/guest"
+NO_FOLLOWER = cast("Any", None)
+
+
+@pytest.fixture
+def mirrored(tmp_path) -> Iterator[Mirrored]:
+    with Mirrored(tmp_path / "mirror.sqlite") as result:
+        key = signer(GUEST).key.public_key
+        result.run(operations.admit_identity(GUEST, key, Role.DEVICE, valid_until=START_US + 100))
+        yield result
+
+
+def ask(mirrored: Mirrored, identity: str, now_us: int = START_US, at: int | None = None) -> int:
+    with closing(Mirror(mirrored.database, NO_FOLLOWER, lambda: now_us)) as mirror:
+        return asyncio.run(mirror.ask(identity, twins.count, at=at))
+
+
+def test_an_identity_is_checked_in_the_newest_state_also_for_an_earlier_height(mirrored: Mirrored):
+    assert ask(mirrored, GUEST) == 0
+    with refused(Code.IDENTITY_NOT_VALID):
+        ask(mirrored, GUEST, now_us=START_US + 100)
+    with refused(Code.IDENTITY_NOT_FOUND):
+        ask(mirrored, "utility/nobody")
+    with refused(Code.HEIGHT_NOT_REACHED):
+        ask(mirrored, GUEST, at=2)
+    mirrored.run(operations.revoke_identity(GUEST))
+    with refused(Code.IDENTITY_REVOKED):
+        ask(mirrored, GUEST, at=1)
+    mirrored.writer.forget_state()
+    with refused(Code.MIRROR_NOT_READY):
+        ask(mirrored, "utility/admin")
+
+
+def test_a_grant_ends_by_the_clock_although_no_block_is_made(mirrored: Mirrored):
+    grant = operations.rule("everyone", [Permission.READ], expires_at=START_US + 50)
+    creation = operations.create_twin("pump"), operations.put_rule("pump", grant)
+    mirrored.run(*creation, by=[signer("maker/admin")])
+    assert [ask(mirrored, GUEST, START_US + later) for later in (49, 50)] == [1, 0]
+
+
+def test_a_flood_of_one_identity_is_refused_and_leaves_a_thread_for_others(
+    mirrored: Mirrored, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(turns, "REQUESTS_OF_ONE_MAX", 2 * THREADS)
+    release = threading.Event()
+
+    def slow(view: View) -> int:
+        release.wait()
+        return view.height
+
+    async def story(mirror: Mirror) -> None:
+        flood = [asyncio.create_task(mirror.ask(GUEST, slow)) for _ in range(2 * THREADS)]
+        try:
+            await asyncio.sleep(0)
+            with refused(Code.OVERLOADED):
+                await mirror.ask(GUEST, slow)
+            assert await mirror.ask("utility/admin", twins.count) == 0
+            running, waiting = flood.pop(0), flood.pop()
+            running.cancel()
+            waiting.cancel()
+            await asyncio.wait([running, waiting])
+            assert mirror.questions == 2 * THREADS - 1, "a running question keeps its turn"
+        finally:
+            release.set()
+        assert await asyncio.gather(*flood) == [1] * len(flood)
+
+    with closing(Mirror(mirrored.database, NO_FOLLOWER, lambda: START_US)) as mirror:
+        asyncio.run(story(mirror))
