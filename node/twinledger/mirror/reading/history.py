@@ -14,6 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import HistoryEntry, Page, UpdateBatch, ValueChange
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
@@ -63,7 +64,8 @@ def of_twin(
         query = query.where(_UPDATES.version < paging.position[0])
     if until_us is not None and view.visibility.whole:  # others may not learn a withheld time
         time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
-        query = query.where(or_(time_us <= clamped(until_us), _UPDATES.kind == "record"))
+        has_samples = _UPDATES.kind == EventKind.SAMPLES_RECORDED.value
+        query = query.where(or_(time_us <= clamped(until_us), has_samples))
     examined = limit if until_us is None else PAGE_MAX
     rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(examined + 1))
     updates, version = list[TwinUpdate](), 0

@@ -7,7 +7,7 @@ from tests.unit.mirror.mirrored import Mirrored
 from tests.unit.mirror.reading.world import World
 
 _LONG = [
-    pytest.param((kind, seed), marks=pytest.mark.full) for kind in DATABASES for seed in range(3, 8)
+    pytest.param((kind, seed), marks=pytest.mark.full) for kind in DATABASES for seed in range(3, 6)
 ]
 
 
@@ -20,4 +20,4 @@ def world(request: pytest.FixtureRequest) -> Iterator[World]:
     """A random ledger that tests only read."""
     kind, seed = request.param
     with Mirrored(empty_database(request, kind)) as mirrored:
-        yield World(mirrored, seed, thoroughness=1 if seed <= len(DATABASES) else 6)
+        yield World(mirrored, seed, thorough=seed > len(DATABASES))

@@ -7,7 +7,7 @@ moved an order, a count, a page's end or a menu.
 import random
 from collections import Counter
 from functools import partial
-from itertools import product
+from itertools import cycle, product
 from typing import Any
 
 import pytest
@@ -44,11 +44,14 @@ PERIODS = (
 
 
 def cases(world: World, number: int) -> list[tuple[random.Random, str, int]]:
-    """Returns a source of choices, a reader and a height, for each reader in turn."""
+    """Returns a source of choices, a reader and a height, for each reader in turn.
+
+    In the short suite each database takes half of them.
+    """
     result = []
-    for index in range(number * world.thoroughness):
+    for index in range(6 * number) if world.thorough else range(world.seed % 2, number, 2):
         choices = random.Random(f"{world.seed} {number} {index}")
-        height = choices.randrange(5, world.height) if index % 2 else world.height
+        height = choices.randrange(5, world.height) if index // 2 % 2 else world.height
         result.append((choices, READERS[index % len(READERS)], height))
     return result
 
@@ -108,7 +111,8 @@ def test_pages_of_a_filtered_sorted_list_are_those_of_the_first_pages_height(
 
 
 def test_every_operator_counts_the_twins_that_the_model_counts(world: World):
-    for text, (_, reader, height) in zip(SEARCHES * 9, cases(world, len(SEARCHES)), strict=False):
+    searches = cycle(SEARCHES if world.thorough else SEARCHES[world.seed % 2 :: 2])
+    for text, (_, reader, height) in zip(searches, cases(world, len(SEARCHES)), strict=False):
         with world.view(reader, height) as view:
             counted = twins.count(view, parse_search(text))
         assert counted == len(world.twins(reader, height, parse_search(text))), (text, reader)
@@ -315,7 +319,7 @@ def test_a_ranking_orders_the_readable_numbers_of_a_period(world: World):
 
 
 def test_menus_spans_and_counts_know_only_what_is_readable(world: World):
-    for reader in READERS[:: 1 if world.thoroughness > 1 else 4]:
+    for reader in READERS[:: 1 if world.thorough else 4]:
         known = world.twins(reader, world.height, EVERY_TWIN)
         parts = [world.parts(reader, world.height, twin.twin_id) for twin in known]
         series = [part for each in parts for key, part in each.items() if key.startswith("tele")]

@@ -57,8 +57,8 @@ _RULE_PATHS = (
 class World:
     """The ledger. `states` has its state at each height, and `updates` every update in order."""
 
-    def __init__(self, mirrored: Mirrored, seed: int, thoroughness: int) -> None:
-        self.seed, self.thoroughness = seed, thoroughness
+    def __init__(self, mirrored: Mirrored, seed: int, *, thorough: bool) -> None:
+        self.seed, self.thorough = seed, thorough
         self.mirrored, self._random = mirrored, random.Random(seed)
         self.states = [MemoryState(dict(mirrored.chain.state.leaves))]
         self.updates: list[pb.TwinUpdate] = []
