@@ -33,6 +33,11 @@ GARBAGE = (b"", b"\0\xff no transaction")
 METERS = 60
 """Enough rows for PostgreSQL's staged upsert."""
 
+postgresql_in_the_long_suite = pytest.mark.parametrize(
+    "shared", ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)], indirect=True
+)
+"""For a test whose SQL the short suite runs on PostgreSQL in another test."""
+
 
 @dataclass(frozen=True)
 class Story:

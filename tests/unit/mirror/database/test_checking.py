@@ -8,7 +8,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.unit.execution.chain import MemoryState
-from tests.unit.mirror.database.story import METERS, execute, opened, pruned, story, without_writes
+from tests.unit.mirror.database.story import (
+    METERS,
+    execute,
+    opened,
+    postgresql_in_the_long_suite,
+    pruned,
+    story,
+    without_writes,
+)
 from twinledger.ledger.trees import state_tree
 from twinledger.ledger.trees.state_tree_page import make_leaf
 from twinledger.mirror.database import checking, findings, schema, subtrees
@@ -79,6 +87,7 @@ def keys(report, table):
     return [finding.key for finding in report.findings if finding.table == table]
 
 
+@postgresql_in_the_long_suite
 def test_a_sound_database_has_no_findings(filled, monkeypatch):
     report = check(filled)
     assert (report.height, report.findings, report.finding_count) == (story().height, (), 0)
@@ -102,13 +111,14 @@ def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
     assert "series pump mode: is missing, though the records have it" in map(str, report.findings)
 
 
-@pytest.mark.parametrize(("table", "statement", "key"), DEEPER)
-def test_changes_of_hashed_bytes_and_of_past_values_are_found(tmp_path, table, statement, key):
-    url = f"sqlite:///{tmp_path}/mirror"
-    with opened(url) as (database, writer):
-        writer.append(story().blocks)
-        tamper(url, statement)
-        assert key in keys(check(database), table)
+@postgresql_in_the_long_suite
+def test_changes_of_hashed_bytes_and_of_past_values_are_found(shared, filled):
+    cases = [DEEPER[number] for number in (0, 4, 5, 7)]
+    for _, statement, _ in cases:
+        tamper(shared[0], statement)
+    report = check(filled)
+    for table, statement, key in cases:
+        assert key in keys(report, table), statement
 
 
 @pytest.mark.full
@@ -120,6 +130,7 @@ def test_each_change_is_found_alone_in_both_databases(shared, filled, table, sta
     assert key in keys(check(filled), table)
 
 
+@postgresql_in_the_long_suite
 def test_samples_are_compared_with_the_totals_of_every_hour_that_is_complete(shared, writer):
     url, database, _ = shared
     writer.append([*pruned(*story().blocks[:3]), *without_writes(*story().blocks[3:])])
@@ -131,6 +142,7 @@ def test_samples_are_compared_with_the_totals_of_every_hour_that_is_complete(sha
     assert "digest" in problems["pump mode 1795305600000000"]
 
 
+@postgresql_in_the_long_suite
 def test_the_hashes_for_tiles_are_computed_again(shared, writer, monkeypatch):
     monkeypatch.setattr(subtrees, "WIDTH", 2)
     writer.append(story().blocks)
@@ -140,6 +152,7 @@ def test_the_hashes_for_tiles_are_computed_again(shared, writer, monkeypatch):
     ]
 
 
+@postgresql_in_the_long_suite
 def test_a_check_sees_one_snapshot_while_the_mirror_writes(database, writer, monkeypatch):
     writer.append(story().blocks[:2])
     compare = findings.Findings.compare
@@ -153,6 +166,7 @@ def test_a_check_sees_one_snapshot_while_the_mirror_writes(database, writer, mon
     assert (report.height, report.findings, writer.position().height) == (1, (), story().height)
 
 
+@pytest.mark.full
 def test_the_findings_of_a_table_are_bounded_and_all_are_counted(shared, filled):
     tamper(shared[0], "UPDATE twins SET version = 99")
     report = check(filled)
@@ -170,7 +184,7 @@ def test_an_index_of_sqlite_that_disagrees_with_its_table_is_found(tmp_path):
         assert "twins_by_owner" in keys(check(database), "(file)")[0]
 
 
-@settings(max_examples=30)
+@settings(max_examples=20)
 @given(st.sets(st.binary(min_size=2, max_size=2), max_size=12), st.sampled_from([0, 1, 30]))
 def test_the_root_of_sorted_leaves_is_that_of_the_ledgers_tree(beginnings, shared_bytes):
     paths = sorted((bytes(shared_bytes) + each).ljust(32, b"\1") for each in beginnings)

@@ -9,7 +9,15 @@ import pytest
 from sqlalchemy import select
 
 from tests.postgres import PASSWORD
-from tests.unit.mirror.database.story import content, execute, opened, refused, rows, story
+from tests.unit.mirror.database.story import (
+    content,
+    execute,
+    opened,
+    postgresql_in_the_long_suite,
+    refused,
+    rows,
+    story,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, writing
 from twinledger.mirror.database.checking import check
@@ -47,6 +55,7 @@ def test_a_second_writer_is_refused_until_the_first_has_closed(shared, writer):
     assert writer.append(story().blocks[:1]).height == 0
 
 
+@postgresql_in_the_long_suite
 def test_a_database_of_another_chain_or_version_is_refused_untouched(shared, writer):
     url, database, _ = shared
     writer.append(story().blocks[:1])
@@ -158,6 +167,7 @@ def test_a_server_that_is_killed_during_a_copy_has_all_blocks_afterwards(postgre
         assert not check(database).findings
 
 
+@pytest.mark.full
 def test_a_server_that_cannot_hold_all_text_is_refused(postgres):
     url = postgres.new_database("ENCODING 'LATIN1' TEMPLATE template0")
     with refused(Code.DATABASE_FOREIGN), opened(url):

@@ -51,6 +51,7 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
     assert ("reported/starts", "6") in answers[3]
 
 
+@pytest.mark.full
 def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres):
     url = postgres.new_database()
     role, series = examples("Tools", "sql")

@@ -10,6 +10,7 @@ from tests.unit.mirror.database.story import (
     METERS,
     TANK,
     content,
+    postgresql_in_the_long_suite,
     pruned,
     refused,
     rows,
@@ -26,6 +27,7 @@ from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.state import StoredState
 
 
+@postgresql_in_the_long_suite
 def test_the_state_tables_show_the_newest_state_in_plain_columns(filled):
     assert rows(filled, "SELECT * FROM twins WHERE twin_id IN ('meter-1', 'tank') ORDER BY 1") == [
         ("meter-1", "", "utility", 2, True, "meter-2"),
@@ -61,6 +63,7 @@ def test_the_state_tables_show_the_newest_state_in_plain_columns(filled):
     ]
 
 
+@postgresql_in_the_long_suite
 def test_history_has_every_value_also_those_that_one_block_overwrote(filled):
     assert values(filled, "pump", "reported/starts") == ["1", "3", "6", "10", "15"]
     assert values(filled, "pump", "reported/speed") == ["1.5", "2.0", "3.0"]
@@ -81,6 +84,7 @@ def test_history_has_every_value_also_those_that_one_block_overwrote(filled):
     ]
 
 
+@postgresql_in_the_long_suite
 def test_garbage_is_kept_as_it_came_and_has_neither_id_nor_authors(filled):
     query = (
         "SELECT signed, transaction_id, authors FROM transactions WHERE outcome = 'NOT_CONSUMED'"
@@ -121,6 +125,7 @@ def test_a_gap_a_duplicate_and_a_wrong_parent_are_refused_with_their_whole_batch
     assert (position.next_height, position.checkpoint, position.proof) == (2, b"note", b"proof")
 
 
+@postgresql_in_the_long_suite
 def test_without_changed_records_history_goes_on_and_a_copy_brings_the_state(
     filled, writer, monkeypatch
 ):
@@ -134,7 +139,7 @@ def test_without_changed_records_history_goes_on_and_a_copy_brings_the_state(
     assert content(filled) == expected
 
 
-@pytest.mark.parametrize("writes", [False, True])
+@pytest.mark.parametrize("writes", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_after_pruned_blocks_changes_are_completed_from_the_state(database, writer, writes):
     blocks = story().blocks
     writer.append(blocks[:3])
@@ -156,6 +161,7 @@ def test_after_pruned_blocks_changes_are_completed_from_the_state(database, writ
     assert not check(database).findings
 
 
+@postgresql_in_the_long_suite
 def test_increments_are_known_again_once_a_state_was_copied(database, writer):
     writer.append(pruned(*story().blocks[:3]))
     writer.replace_state(2, story().states[2])
@@ -166,6 +172,7 @@ def test_increments_are_known_again_once_a_state_was_copied(database, writer):
     assert not check(database).findings
 
 
+@postgresql_in_the_long_suite
 def test_a_state_that_is_not_the_certified_one_never_becomes_valid(database, writer):
     writer.append(story().blocks[:2])
     records = story().states[1]
@@ -210,6 +217,7 @@ def test_a_cut_leaves_what_a_mirror_had_at_that_height(database, writer):
     assert content(database) == expected
 
 
+@postgresql_in_the_long_suite
 def test_a_cut_below_pruned_blocks_removes_the_rows_copied_for_them(database, writer):
     writer.append(story().blocks[:2])
     expected = content(database)
@@ -234,6 +242,7 @@ def test_a_reader_keeps_its_snapshot_while_the_state_is_replaced(filled, writer,
         assert stored.get(b"twin/pum") is None
 
 
+@postgresql_in_the_long_suite
 def test_rows_that_a_record_no_longer_has_are_removed(database, writer):
     writer.append(story().blocks[:4])
     consortium = Consortium.decode(dict(story().states[3])[b"consortium"])
