@@ -35,6 +35,7 @@ GUIDES = [
         "demos.md",
         "models.md",
         "proofs.md",
+        "rest.md",
         "sdk.md",
         "telemetry.md",
         "time-travel.md",

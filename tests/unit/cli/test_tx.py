@@ -10,7 +10,9 @@ from click.testing import Result
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, connect_sync, operations
+from twinledger.ledger.json_form import message_from_json
 from twinledger.ledger.transaction import operation_messages
+from twinledger.proofs import signed_transactions
 from twinledger.v1 import transaction_pb2
 
 UPDATE = '{"operation": "update", "twin": "pump-7", "set": {"flow": %d.0}}\n'
@@ -141,3 +143,12 @@ def test_an_invalid_id_is_refused(talk: Run) -> None:
 
 def test_a_missing_file_is_a_usage_error(talk: Run, tmp_path: Path) -> None:
     assert talk("tx", "submit", tmp_path / "nowhere.jsonl").exit_code == 2
+
+
+def test_sign_prints_a_valid_transaction_and_sends_nothing(talk: Run, node: FakeNode) -> None:
+    done = talk("tx", "sign", "-", text=UPDATE % 1)
+    signed = message_from_json(transaction_pb2.SignedTransaction, json.loads(done.stdout))
+    assert signed_transactions.check(signed_transactions.split(signed.SerializeToString()))
+    assert [each.update_twin.twin_id for each in operation_messages(signed.body)] == ["pump-7"]
+    assert node.ledger.height == 0
+    assert talk("tx", "sign", "-", text=UPDATE % 1 + UPDATE % 2).exit_code == 2

@@ -10,6 +10,7 @@ from starlette.routing import BaseRoute
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.read_token import MIRROR_METHOD
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.api.answering import JSON
 from twinledger.mirror.api.schemas import DEFINITIONS, schema_of
@@ -46,7 +47,7 @@ _SECURITY: Final = {
     "token": {
         "type": "http",
         "scheme": "bearer",
-        "description": "A short-lived token, signed with the key of a ledger identity.",
+        "description": f"A signed read token for the method {MIRROR_METHOD}, in base64url.",
     },
 }
 

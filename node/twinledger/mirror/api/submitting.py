@@ -82,7 +82,7 @@ async def post_transaction(
         Wait,
         Query(
             description="Wait until the node has accepted it (`none`), it is in a block"
-            " (`committed`), or members have signed that block and reads show it (`certified`)."
+            " (`committed`), or members have signed that block and the mirror has it (`certified`)."
         ),
     ] = Wait.COMMITTED,
 ) -> Response:

@@ -1,0 +1,138 @@
+"""The OpenAPI description is true: real answers fit it, and Schemathesis finds no server error."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import jsonschema_rs
+import pytest
+
+from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from twinledger.client import Timestamp
+from twinledger.client import operations as op
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.mirror.api import routes
+
+MODEL = {
+    "@context": "dtmi:dtdl:context;3",
+    "@id": "dtmi:utility:Valve;1",
+    "@type": "Interface",
+    "contents": [{"@type": "Property", "name": "open", "schema": "boolean"}],
+}
+DAY = "from=2025-01-01&to=2025-01-02"
+NO_JSON = {"stream_updates", "post_transaction"}
+
+
+@pytest.fixture(scope="module")
+def addresses(rig: Rig) -> dict[str, list[str]]:
+    """Writes one of everything, under the names of the examples; returns addresses by route."""
+    rig.ledger.models.add(MODEL)
+    plan = rig.ledger.consortium().plan(ChangeRules((), (("max_operations", 999),)))
+    rig.write(op.propose(plan.ground, plan.change))
+    written = rig.write(
+        op.create_twin("pump-7", set={"flow": 1.5, "raw": b"hi"}, desired={"at": Timestamp(1)}),
+        op.create_twin("tank-1", model="dtmi:utility:Valve;1"),
+        op.relate("pump-7", "feeds", "tank-1"),
+        op.update_twin("pump-7", delete=["raw"]),
+        op.record("pump-7", {"flow": [(DAY_US, 1.0)], "state": [(DAY_US, "on")]}),
+        op.send_command("pump-7", "stop", 1, deadline=rig.ledger.now_us + 600_000_000),
+        *restricted("pump-7", rig.admit("d-guest"), "reported/flow"),
+    )
+    block, twin = f"/blocks/{written.height}", "/twins/pump-7"
+    return {
+        "get_status": ["/status"],
+        "list_twins": ["/twins?columns=flow&limit=1", "/twins?columns=flow&id=pump-7"],
+        "get_twin": [f"{twin}?proof=true", "/twins/tank-1?time=now%2B1s"],
+        "get_value": [f"{twin}/values/flow?proof=true"],
+        "list_updates": [f"{twin}/history"],
+        "get_update": [f"{twin}/history/1"],
+        "list_quantities": ["/quantities"],
+        "list_models_in_use": ["/models-in-use"],
+        "list_samples": [f"{twin}/samples/flow", f"{twin}/samples/flow?every=1h"],
+        "get_totals": [f"{twin}/totals/flow?{DAY}&hourly=true&proof=true"],
+        "rank_twins": ["/ranking/flow"],
+        "list_blocks": ["/blocks"],
+        "get_block": [block],
+        "list_transactions": [f"{block}/transactions"],
+        "get_transaction": [f"/transactions/{written.transaction_id.hex()}"],
+        "get_members": ["/members"],
+        "list_identities": ["/identities"],
+        "list_proposals": ["/proposals"],
+        "get_proposal": ["/proposals/1?proof=true"],
+        "list_models": ["/models"],
+        "get_model": ["/models/dtmi:utility:Valve;1?proof=true"],
+    }
+
+
+def closed(document: Any) -> Any:
+    """Returns the components, changed so that a record may have no field that they do not name."""
+    extended = ("CheckedProof", "Operation")
+    return {
+        name: schema | {"unevaluatedProperties": False, "properties": fields | {"proof": {}}}
+        if (fields := schema.get("properties")) and not name.startswith(("v1.", *extended))
+        else schema
+        for name, schema in document["components"]["schemas"].items()
+    }
+
+
+def test_a_real_answer_of_every_route_has_exactly_the_described_fields(rig: Rig, addresses):
+    document = rig.get("/openapi.json")
+    operations = {
+        each["operationId"]: each for path in document["paths"].values() for each in path.values()
+    }
+    assert operations.keys() - NO_JSON == addresses.keys()
+    components = {"components": {"schemas": closed(document)}}
+    for name, paths in addresses.items():
+        schema = operations[name]["responses"]["200"]["content"]["application/json"]["schema"]
+        validator = jsonschema_rs.Draft202012Validator(schema | components)
+        for path in paths:
+            validator.validate(rig.get(path))
+            if (restricted_answer := rig.request(path, "d-guest")).ok:
+                validator.validate(restricted_answer.json())
+
+
+def test_every_route_and_parameter_is_explained():
+    for path in routes.document()["paths"].values():
+        for operation in path.values():
+            assert operation["description"]
+            assert all(each["description"] for each in operation.get("parameters", ()))
+
+
+def test_the_page_for_people_has_every_route_and_needs_nothing_from_elsewhere(rig: Rig):
+    html = rig.request("/").text
+    assert all(path in html for path in routes.document()["paths"])
+    assert not re.search(r"<script|<link|src=|url\(|//", html)
+    assert set(re.findall(r'href="#([^"]+)"', html)) <= set(re.findall(r'id="([^"]+)"', html))
+
+
+def schemathesis(rig: Rig, folder: Path, *options: str, real_names: bool) -> None:
+    """Runs Schemathesis. With `real_names` it gets past "not found", to the other parameters."""
+    names = '"path.twin" = "pump-7"\n"path.path" = "flow"\n"path.series" = "flow"\n'
+    (folder / "schemathesis.toml").write_text(f"[parameters]\n{names}" if real_names else "")
+    checks = "not_a_server_error,content_type_conformance,response_schema_conformance"
+    command = [Path(sys.executable).with_name("schemathesis"), "run"]
+    command += [f"{rig.url}/api/v1/openapi.json", "--checks", checks, *options]
+    command += ["--exclude-operation-id", "stream_updates"]  # its answer never ends
+    command += ["--generation-with-security-parameters", "false", "--request-timeout", "120"]
+    command += ["--suppress-health-check", "all", "--no-color"]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout[-8000:] + done.stderr
+
+
+@pytest.mark.usefixtures("addresses")
+def test_schemathesis_finds_no_server_error(rig: Rig, tmp_path: Path):
+    options = ("--phases", "fuzzing", "--max-examples", "4", "--generation-deterministic")
+    schemathesis(rig, tmp_path, *options, "--mode", "positive", real_names=True)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("real_names", [False, True])
+@pytest.mark.usefixtures("addresses")
+def test_schemathesis_finds_no_server_error_in_a_long_run(
+    rig: Rig, tmp_path: Path, real_names: bool
+):
+    options = ("--phases", "examples,coverage,fuzzing", "--max-examples", "100")
+    schemathesis(rig, tmp_path, *options, real_names=real_names)

@@ -1,0 +1,85 @@
+"""Transactions that the client signed, posted as bytes or JSON."""
+
+from typing import Any
+
+import pytest
+import requests
+
+from tests.integration.mirror.api.rig import Rig
+from twinledger.client import operations as op
+from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX
+from twinledger.ledger.json_form import to_json
+from twinledger.v1.transaction_pb2 import SignedTransaction
+
+BYTES = "application/octet-stream"
+
+
+def post(
+    rig: Rig, body: Any, by: str | None = None, media: str = BYTES, **query: str
+) -> requests.Response:
+    headers = {"Content-Type": media}
+    return rig.request("/transactions", by, method="POST", data=body, headers=headers, params=query)
+
+
+def test_a_certified_transaction_can_be_read_at_once_and_takes_effect_once(rig: Rig):
+    signed = rig.ledger.sign(op.create_twin("s-once"))
+    first = post(rig, signed.raw, wait="certified").json()
+    assert (first["stage"], first["transaction_id"]) == ("CERTIFIED", signed.id.hex())
+    assert rig.get("/twins/s-once")["version"] == 1
+    as_json = to_json(SignedTransaction.FromString(signed.raw))
+    again = rig.request("/transactions", method="POST", json=as_json)
+    assert (again.status_code, again.json()["receipt"]) == (200, first["receipt"])
+
+
+def test_without_waiting_the_answer_says_only_that_the_node_has_it(rig: Rig):
+    answer = post(rig, rig.ledger.sign(op.create_twin("s-none")).raw, wait="none")
+    assert (answer.status_code, answer.json()["stage"]) == (202, "PENDING")
+
+
+def test_the_detail_of_a_rejection_is_only_for_its_author_and_those_who_read_everything(rig: Rig):
+    author, other = rig.admit("s-author"), rig.admit("s-other")
+    signed = rig.ledger.sign(
+        op.update_twin("s-telltale", set={"n": 1}), authors=[rig.identities[author]]
+    )
+    answers = {name: post(rig, signed.raw, name) for name in (author, None, other)}
+    assert {(each.status_code, each.json()["code"]) for each in answers.values()} == {
+        (409, "TWIN_NOT_FOUND")
+    }
+    assert ["s-telltale" in each.text for each in answers.values()] == [True, True, False]
+    assert answers[other].json()["receipt"]["outcome"] == "REJECTED"
+
+
+def test_a_transaction_that_the_node_refuses_has_the_nodes_reason(rig: Rig):
+    elsewhere = rig.node.transaction(op.create_twin("s-elsewhere"), chain_id=bytes(32))
+    assert post(rig, elsewhere).json()["code"] == "WRONG_CHAIN"
+    expired = rig.node.transaction(op.create_twin("s-late"), lifetime_us=-600_000_000)
+    assert post(rig, expired).json()["code"] == "EXPIRED"
+    revoked = rig.admit("s-revoked")
+    rig.write(op.revoke_identity(f"utility/{revoked}"))
+    signed = rig.ledger.sign(op.create_twin("s-gone"), authors=[rig.identities[revoked]])
+    answer = post(rig, signed.raw)
+    assert (answer.status_code, answer.json()["code"]) == (403, "IDENTITY_REVOKED")
+
+
+def test_a_forged_transaction_never_reaches_the_node(rig: Rig, monkeypatch):
+    monkeypatch.delattr(type(rig.mirror.follower), "ledger")
+    forged = rig.ledger.sign(op.create_twin("s-forged")).raw.replace(b"s-forged", b"s-FORGED")
+    assert post(rig, forged).json()["code"] == "BAD_SIGNATURE"
+
+
+@pytest.mark.parametrize(
+    ("body", "media", "status"),
+    [
+        (b"", BYTES, 400),
+        (b"\xff\xff", BYTES, 400),
+        (b"{}", "text/plain", 400),
+        (b"\xff", "application/json", 400),
+        (b'{"body": "zz"}', "application/json", 400),
+        (b"[" * 100_000, "application/json", 400),
+        (bytes(TRANSACTION_BYTES_MAX + 1), BYTES, 413),
+    ],
+    ids=range(7),
+)
+def test_a_body_that_is_no_transaction_is_refused(rig: Rig, body: bytes, media: str, status: int):
+    answer = post(rig, body, media=media)
+    assert answer.status_code == status, answer.text

@@ -1,0 +1,200 @@
+"""Proofs through the mirror: valid offline, equal to the tables, no more than the node gives."""
+
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+
+from tests.integration.mirror.api.rig import DAY_US, HOUR_US, KEPT_HEIGHTS, Rig, restricted
+from twinledger.cli.root import root
+from twinledger.client import Code, LedgerError, proofs
+from twinledger.client import operations as op
+from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.reading import proving
+from twinledger.proofs.verify import verify
+
+DAY = {"from": "2025-01-01", "to": "2025-01-02"}
+SECRET = "the secret recipe"
+
+
+def proof_of(rig: Rig, path: str, by: str | None = None, **parameters: Any) -> Any:
+    """Returns an answer's proof, after verifying its bundle again."""
+    proof = rig.get(path, by, proof="true", **parameters)["proof"]
+    bundle = bytes.fromhex(proof["bundle"])
+    assert verify(bundle, rig.ledger.chain_id).as_json()["facts"] == proof["facts"]
+    assert not (by and SECRET.encode() in bundle)
+    return proof
+
+
+def samples(twin_id: str, *values: float, first_us: int = DAY_US) -> op.Operation:
+    return op.record(twin_id, {"flow": [(first_us + n, each) for n, each in enumerate(values)]})
+
+
+def test_a_current_value_is_proven_by_the_state_and_an_old_one_by_its_transaction(rig: Rig):
+    first = rig.write(op.create_twin("p-value", set={"flow": 1.5, "label": "P7"}))
+    rig.write(op.update_twin("p-value", set={"flow": 2.5}))
+    current = proof_of(rig, "/twins/p-value/values/flow")
+    assert (current["kind"], current["facts"]["leaf"]["value"]) == ("property", 2.5)
+    old = proof_of(rig, "/twins/p-value/values/flow", at=first.height)
+    assert (old["kind"], old["facts"]["transaction_id"]) == (
+        "transaction",
+        first.transaction_id.hex(),
+    )
+
+
+def test_an_old_sum_is_proven_by_the_state_while_the_node_keeps_it(rig: Rig):
+    rig.write(op.create_twin("p-sum", set={"starts": 10}))
+    added = rig.write(op.update_twin("p-sum", increment={"starts": 1}))
+    rig.write(op.update_twin("p-sum", increment={"starts": 1}))
+    assert (
+        proof_of(rig, "/twins/p-sum/values/starts", at=added.height)["facts"]["leaf"]["value"] == 11
+    )
+    for _ in range(KEPT_HEIGHTS + 1):
+        rig.write(op.update_twin("p-sum", increment={"starts": 1}))
+    late = proof_of(rig, "/twins/p-sum/values/starts", at=added.height)
+    assert late["kind"] == "transaction"
+    assert any("only the amount" in each for each in late["not_proven"])
+    assert rig.refusal("/twins/p-sum", at=added.height, proof="true") == (410, "PRUNED")
+
+
+def test_a_sample_in_the_middle_of_the_last_batch_is_not_proven_by_the_last_one(rig: Rig):
+    rig.write(op.create_twin("p-sample"), samples("p-sample", 1.0, 2.0, 3.0))
+    assert proof_of(rig, "/twins/p-sample/values/flow")["facts"]["leaf"]["value"] == 3.0
+    middle = proof_of(rig, "/twins/p-sample/values/flow", time=DAY_US + 1)
+    assert middle["facts"]["operations"][1]["batches"][0]["doubles"] == [1.0, 2.0, 3.0]
+
+
+def test_every_single_answer_has_a_proof_of_its_own_kind(rig: Rig):
+    written = rig.write(
+        op.create_twin("p-all", set={"raw": b"\0", "nested": {"a": [1]}}, desired={"flow": 2}),
+        op.create_twin("p-all-tank"),
+        op.relate("p-all", "feeds", "p-all-tank"),
+        samples("p-all", 1.0, 2.0),
+        samples("p-all", 4.0, first_us=DAY_US + 5 * HOUR_US),
+    )
+    kinds = {
+        "/twins/p-all": "twin",
+        "/twins/p-all/values/desired/flow": "property",
+        "/twins/p-all/history/3": "transaction",
+        f"/transactions/{written.transaction_id.hex()}": "transaction",
+        f"/blocks/{written.height}": "block",
+        "/members": "state",
+    }
+    assert {path: proof_of(rig, path)["kind"] for path in kinds} == kinds
+    totals = rig.get("/twins/p-all/totals/flow", proof="true", **DAY)
+    assert totals.pop("proof")["facts"]["totals"]["sum"] == totals["totals"]["sum"] == 7.0
+    assert totals == rig.get("/twins/p-all/totals/flow", **DAY)
+
+
+def test_the_file_of_a_proof_is_accepted_by_the_verify_command(rig: Rig, tmp_path):
+    rig.write(op.create_twin("p-file", set={"flow": 12.5}))
+    answer = rig.request("/twins/p-file/values/flow?format=proof")
+    assert answer.headers["content-disposition"] == 'attachment; filename="p-file-flow.proof"'
+    (file := tmp_path / "flow.proof").write_bytes(answer.content)
+    done = CliRunner().invoke(root, ["verify", str(file), "--chain-id", rig.ledger.chain_id.hex()])
+    assert done.exit_code == 0, done.output
+    assert "12.5" in done.output
+
+
+def test_a_proof_discloses_no_more_than_the_node_would_prove_to_the_same_identity(rig: Rig):
+    guest = rig.admit("p-guest")
+    mixed = rig.write(
+        op.create_twin("p-hidden", set={"recipe": SECRET}),
+        op.create_twin("p-part", set={"flow": 1, "recipe": SECRET}),
+        samples("p-part", 1.0),
+        *restricted("p-part", guest, "reported/flow", "reported/missing"),
+        *restricted("p-hidden", guest),
+    )
+    plain = rig.write(op.update_twin("p-part", set={"flow": 2}))
+    name = f"utility/{guest}"
+    values = [("p-part", f"reported/{path}") for path in ("flow", "recipe", "missing")]
+    values.append(("p-hidden", "reported/recipe"))
+    hour = ("p-part", "flow", DAY_US, DAY_US + HOUR_US)
+    mixed_id, plain_id = mixed.transaction_id, plain.transaction_id
+    cases: list[tuple[Any, Any, Any]] = [
+        *((proofs.twin_property(*each), proving.prove_value, each) for each in values),
+        (proofs.readable_twin("p-part"), proving.prove_twin, ["p-part"]),
+        (proofs.readable_twin("p-hidden"), proving.prove_twin, ["p-hidden"]),
+        (proofs.transaction(mixed_id), proving.prove_transaction, [mixed_id]),
+        (proofs.transaction(mixed_id), proving.prove_update, ["p-part", 1]),
+        (proofs.transaction(plain_id), proving.prove_transaction, [plain_id]),
+        (proofs.block_transactions(mixed.height), proving.prove_block, [mixed.height]),
+        (proofs.totals(*hour), proving.prove_totals, hour),
+    ]
+
+    def claim(prove, *arguments):
+        try:
+            return prove(*arguments).proven.disclosed
+        except LedgerError as error:
+            assert error.code.endswith("_NOT_FOUND") or error.code is Code.ACCESS_DENIED  # noqa: PT017
+            return None
+
+    with rig.node_as(guest) as node:
+        by_node = [claim(node.prove, question) for question, _, _ in cases]
+    by_mirror = [claim(rig.run, prove(rig.mirror, name, *given)) for _, prove, given in cases]
+    assert by_mirror == by_node
+    assert [each.kind for each in by_mirror if each][-3:] == [
+        "parts",
+        "transaction",
+        "transactions",
+    ]
+    # The transaction of the old value is hidden, so the state of its block proves it.
+    old = proof_of(rig, "/twins/p-part/values/flow", guest, at=mixed.height)
+    assert (old["kind"], old["facts"]["leaf"]["value"]) == ("property", 1)
+
+
+def test_an_author_gets_the_proof_of_its_own_transaction_without_the_right_to_read(rig: Rig):
+    writer = rig.admit("p-writer")
+    rig.write(op.create_twin("p-own"), *restricted("p-own", writer))
+    own = rig.write(op.update_twin("p-own", set={"flow": 1}), by=writer)
+    assert (
+        proof_of(rig, f"/transactions/{own.transaction_id.hex()}", writer)["kind"] == "transaction"
+    )
+
+
+@pytest.fixture(scope="module")
+def forged(rig: Rig) -> int:
+    """The height at which p-forged got version 2, its sample. Version 3 set flow from 1 to 2."""
+    height = rig.write(op.create_twin("p-forged", set={"flow": 1}), samples("p-forged", 5.0)).height
+    rig.write(op.update_twin("p-forged", set={"flow": 2}))
+    return height
+
+
+TWIN = "twin_id = 'p-forged'"
+FLOW = f"{TWIN} AND key = 'reported/flow'"
+TOTALS = "/twins/p-forged/totals/flow?from=2025-01-01&to=2025-01-02&"
+
+
+@pytest.mark.parametrize(
+    ("path", "table", "column", "value", "where"),
+    [
+        ("/twins/p-forged/values/flow?", "properties", "json", "3", TWIN),
+        ("/twins/p-forged/values/flow?", "properties", "number", 3, TWIN),
+        ("/twins/p-forged/values/flow?", "properties", "authors", "utility/other", TWIN),
+        ("/twins/p-forged/values/flow?at={}&", "changes", "json", "3", f"{FLOW} AND version = 1"),
+        ("/twins/p-forged/values/telemetry/flow?", "samples", "number", 6, TWIN),
+        ("/twins/p-forged/history/2?", "samples", "number", 6, TWIN),
+        ("/twins/p-forged/history/3?", "updates", "authors", "a/b", f"{TWIN} AND version = 3"),
+        ("/twins/p-forged?at={}&", "changes", "json", "3", f"{FLOW} AND version = 1"),
+        (TOTALS, "samples", "number", 6, TWIN),
+        (TOTALS, "totals", "sum", 6, f"{TWIN} AND period = 'hour'"),
+        ("/blocks/{}?", "transactions", "authors", "a/b", "height = {}"),
+        ("/blocks/{}?", "blocks", "time_us", 1, "height = {}"),
+    ],
+)
+def test_a_forged_table_is_never_called_proven(
+    rig: Rig, forged: int, path: str, table: str, column: str, value: object, where: str
+):
+    url = f"{path.format(forged)}proof=true"
+    with rig.tampered(table, column, value, where.format(forged)):
+        assert rig.refusal(url) == (500, "PROOF_DIFFERS")
+    rig.get(url)
+
+
+def test_while_the_node_is_silent_answers_come_without_proofs(rig: Rig, monkeypatch):
+    def silent(_follower):
+        raise LedgerError(Code.CONNECTION_LOST)
+
+    monkeypatch.setattr(Follower, "ledger", property(silent))
+    assert rig.get("/members")
+    assert rig.refusal("/members", proof="true") == (503, "CONNECTION_LOST")

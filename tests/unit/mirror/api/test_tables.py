@@ -1,0 +1,51 @@
+"""The cells of CSV and Parquet, for values that nobody means well."""
+
+import csv
+import io
+from typing import Any
+
+import pyarrow.parquet as pq
+import pytest
+
+from twinledger.ledger.canonical import Timestamp
+from twinledger.mirror.api.tables import Column, Csv, Kind, Parquet, time_columns
+
+VALUE = Column("value", Kind.VALUE, lambda item: item)
+
+
+def csv_rows(columns: list[Column], items: list[Any]) -> list[list[str]]:
+    return list(csv.reader(io.StringIO(Csv(columns).write(items).decode(), newline="")))
+
+
+@pytest.mark.parametrize(
+    "text", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r\n=1", " =1", "\uff1d1"]
+)
+def test_no_cell_and_no_heading_runs_as_a_formula(text: str):
+    assert csv_rows([Column(text, Kind.VALUE, str)], [text]) == [[f"'{text}"], [f"'{text}"]]
+
+
+def test_csv_keeps_numbers_and_quotes_all_text():
+    items = [-1.5, 2**63 - 1, True, 'a;=b,"c"\n', "a\0b", {"k": b"hi"}]
+    assert [cell for (cell,) in csv_rows([VALUE], items)[1:]] == [
+        *("-1.5", "9223372036854775807", "true", 'a;=b,"c"\n', "a\ufffdb"),
+        '{"k": {"$bytes": "aGk="}}',
+    ]
+    assert Csv([VALUE]).write(["a;=b"]) == b'"value"\r\n"a;=b"\r\n'  # some locales split at ;
+
+
+def test_a_time_beyond_the_calendar_has_only_its_microseconds():
+    assert csv_rows([*time_columns("time", int)], [0, 2**63 - 1, -(2**63)])[1:] == [
+        ["1970-01-01T00:00:00.000000Z", "0"],
+        ["", "9223372036854775807"],
+        ["", "-9223372036854775808"],
+    ]
+
+
+def test_parquet_loses_no_value_although_later_parts_have_other_types():
+    writer = Parquet([VALUE])
+    parts: list[list[Any]] = [[1.5, 2], [], ["=a\0b", 2**53 + 1, True, Timestamp(1), None]]
+    table = pq.read_table(io.BytesIO(b"".join(map(writer.write, parts)) + writer.finish()))
+    assert table.to_pydict() == {
+        "value": [1.5, 2.0, None, 2.0**53, None, None, None],
+        "value:text": [None, None, "=a\0b", "9007199254740993", "true", '{"$time_us": 1}', None],
+    }
