@@ -112,7 +112,7 @@ def schemathesis(rig: Rig, folder: Path, *options: str, real_names: bool) -> Non
     names = '"path.twin" = "pump-7"\n"path.path" = "flow"\n"path.series" = "flow"\n'
     (folder / "schemathesis.toml").write_text(f"[parameters]\n{names}" if real_names else "")
     checks = "not_a_server_error,content_type_conformance,response_schema_conformance"
-    command = [Path(sys.executable).with_name("schemathesis"), "run"]
+    command = [str(Path(sys.executable).with_name("schemathesis")), "run"]
     command += [f"{rig.url}/api/v1/openapi.json", "--checks", checks, *options]
     command += ["--exclude-operation-id", "stream_updates"]  # its answer never ends
     command += ["--generation-with-security-parameters", "false", "--request-timeout", "120"]
