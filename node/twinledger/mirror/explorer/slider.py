@@ -20,6 +20,23 @@ _ON_INPUT: Final = """(event) => {
     event.target.parentNode.style.setProperty("--part", event.target.value / event.target.max);
     emit(event.target.valueAsNumber);
 }"""
+_ON_PLAY: Final = """(event) => {
+    const button = event.currentTarget, input = button.parentNode.querySelector("input");
+    const stop = () => {
+        button.timer = clearInterval(button.timer);
+        button.setAttribute("aria-pressed", false);
+    };
+    const move = (position) => {
+        input.value = position;
+        input.dispatchEvent(new Event("input"));
+        if (input.value === input.max) stop();
+    };
+    if (button.timer) return stop();
+    button.setAttribute("aria-pressed", true);
+    button.timer = setInterval(() => move(input.valueAsNumber + 1), 200);
+    input.addEventListener("pointerdown", stop, { once: true });
+    if (input.value === input.max) move(0);
+}"""
 
 
 def round_step_us(span_us: int, steps_max: int) -> int:
@@ -36,7 +53,12 @@ class TimeSlider:
     """
 
     def __init__(
-        self, visit: Visit, earliest_us: int, on_change: Callable[[], Awaitable[object]]
+        self,
+        visit: Visit,
+        earliest_us: int,
+        on_change: Callable[[], Awaitable[object]],
+        *,
+        playable: bool = False,
     ) -> None:
         """Adds it. `on_change` is never called twice at once, and always after the last move."""
         self.at_us = visit.time()
@@ -50,7 +72,10 @@ class TimeSlider:
         position = self._last
         if self.at_us is not None:
             position = max(0, min(position - 1, (self.at_us - self._first_us) // self._step_us))
-        with Tag("div", "slider"):
+        with Tag("div", "slider playable" if playable else "slider"):
+            if playable:
+                play = Tag("button", "button play", type="button", aria_label="Play")
+                play.on("click", js_handler=_ON_PLAY)
             with Tag("div").style(f"--part: {position / self._last}"):
                 self._input = Tag("input", type="range", min=0, max=self._last, aria_label="Time")
                 self._input.set(defaultValue=position)

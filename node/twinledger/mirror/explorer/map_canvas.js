@@ -1,0 +1,181 @@
+// Draws the dots and lines of the map; see map_canvas.py. Text of the ledger is only ever bound as
+// text or as an attribute's value.
+const MARGIN = 24;
+const REACH = 22; // how many pixels beside a twin a finger may land
+const ZOOM_MAX = 400;
+const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
+
+export default {
+  template: `
+    <div class="map">
+      <svg ref="svg" tabindex="0" role="application" :class="{ zoomed: zoom > 1, over: hovered >= 0 }"
+           aria-label="Map. The arrow keys choose a twin; plus and minus zoom."
+           @pointerdown="press" @pointermove="move" @pointerup="release" @pointercancel="cancel"
+           @pointerleave="hovered = -1" @wheel="wheel" @keydown="key">
+        <path class="links" :d="links.map(segment).join('')" />
+        <path v-for="(ends, n) in lines" class="line" :d="segment(ends)" :data-twin="ids[dots.length + n]"
+              :style="{ stroke: colours[dots.length + n], strokeWidth: 1.25 + 8 * (widths[n] ?? 0) }" />
+        <template v-for="n in marks">
+          <rect v-if="n >= dots.length && centres[n]" class="mark" :x="centres[n][0] - 4" :y="centres[n][1] - 4"
+                width="8" height="8" :style="{ fill: colours[n] }" />
+        </template>
+        <template v-for="n in order" :key="n">
+          <circle v-if="centres[n]" :class="{ plain: !colours[n] }" :data-twin="ids[n]"
+                  :cx="centres[n][0]" :cy="centres[n][1]" :r="marked.has(n) ? radius + 3.5 : radius"
+                  :style="{ fill: colours[n] }" />
+        </template>
+        <template v-if="dots.length <= 40">
+          <text v-for="n in order" v-show="centres[n]" :x="centres[n]?.[0]"
+                :y="(centres[n]?.[1] ?? 0) + radius + 15">{{ ids[n] }}</text>
+        </template>
+        <circle v-if="centres[chosen]" class="ring" :cx="centres[chosen][0]" :cy="centres[chosen][1]" :r="radius + 9" />
+      </svg>
+      <div v-if="centres[hovered]" class="map-tip" :style="tip"><b>{{ ids[hovered] }}</b> {{ labels[hovered] }}</div>
+      <div class="map-spoken" aria-live="polite">{{ ids[chosen] }}</div>
+      <div class="map-zoom">
+        <button type="button" class="button" aria-label="Zoom in" @click="zoomBy(2)">+</button>
+        <button type="button" class="button" aria-label="Zoom out" :disabled="zoom <= 1" @click="zoomBy(0.5)">−</button>
+      </div>
+    </div>`,
+  props: { ids: Array, dots: Array, lines: Array, links: Array, marks: Array, extent: Array },
+  emits: ["ready", "choose"],
+  data: () => ({
+    size: [600, 400], zoom: 1, middle: [0, 0], chosen: -1, hovered: -1,
+    colours: [], widths: [], labels: [], moved: null,
+  }),
+  computed: {
+    marked() {
+      return new Set(this.marks);
+    },
+    order() {
+      // Large dots first, so that they hide no small one.
+      return [...this.dots.keys()].sort((a, b) => this.marked.has(b) - this.marked.has(a));
+    },
+    unit() {
+      const margin = this.dots.length <= 40 ? 2.5 * MARGIN : MARGIN;
+      const fit = (axis) => Math.max(this.size[axis] - 2 * margin, 1) / Math.max(this.extent[axis], 0.01);
+      return this.zoom * Math.min(fit(0), fit(1));
+    },
+    radius() {
+      const room = Math.sqrt((this.size[0] * this.size[1] * this.zoom) / this.dots.length);
+      return Math.max(3, Math.min(8, room / 12));
+    },
+    centres() {
+      const onScreen = (point) => point.map((part, axis) => this.size[axis] / 2 + (part - this.middle[axis]) * this.unit);
+      const dots = (this.moved ?? this.dots).map((point) => point && onScreen(point));
+      const between = ([a, b]) => dots[a] && dots[b] && dots[a].map((part, axis) => (part + dots[b][axis]) / 2);
+      return [...dots, ...this.lines.map(between)];
+    },
+    tip() {
+      const [x, y] = this.centres[this.hovered];
+      return { left: `${x}px`, top: `${y < 56 ? y + 16 : y - 44}px`, translate: `${(-100 * x) / this.size[0]}%` };
+    },
+  },
+  mounted() {
+    this.fingers = new Map();
+    this.observer = new ResizeObserver(([{ contentRect }]) => (this.size = [contentRect.width, contentRect.height]));
+    this.observer.observe(this.$el);
+    this.$emit("ready");
+  },
+  unmounted() {
+    this.observer.disconnect();
+  },
+  methods: {
+    paint(colours, widths, labels, moved) {
+      Object.assign(this, { colours, widths, labels, moved: moved && Object.freeze(moved) });
+    },
+    mark(n) {
+      this.chosen = n;
+      const centre = this.centres[n];
+      if (centre?.some((part, axis) => part < 0 || part > this.size[axis])) {
+        this.pan(centre.map((part, axis) => this.size[axis] / 2 - part));
+      }
+    },
+    choose(n) {
+      if (n < 0) return;
+      this.mark(n);
+      this.$emit("choose", n);
+    },
+    segment([a, b]) {
+      return this.centres[a] && this.centres[b] ? `M${this.centres[a]}L${this.centres[b]}` : "";
+    },
+    pan(pixels) {
+      this.middle = this.middle.map((part, axis) => {
+        const limit = (this.extent[axis] / 2) * (1 - 1 / this.zoom ** 2);
+        return Math.max(-limit, Math.min(limit, part - pixels[axis] / this.unit));
+      });
+    },
+    zoomBy(factor, fixed = this.centres[this.chosen] || this.size.map((part) => part / 2)) {
+      const before = this.zoom;
+      this.zoom = Math.max(1, Math.min(ZOOM_MAX, before * factor));
+      this.pan(fixed.map((part, axis) => (part - this.size[axis] / 2) * (1 - this.zoom / before)));
+    },
+    point(event) {
+      const box = this.$refs.svg.getBoundingClientRect();
+      return [event.clientX - box.left, event.clientY - box.top];
+    },
+    cheapest(cost, most = Infinity) {
+      let best = -1;
+      this.centres.forEach((centre, n) => {
+        const each = centre ? cost(centre, n) : Infinity;
+        if (each < most) [best, most] = [n, each];
+      });
+      return best;
+    },
+    nearest([x, y]) {
+      return this.cheapest(([cx, cy], n) => {
+        if (n < this.dots.length || this.marked.has(n)) return Math.hypot(x - cx, y - cy);
+        const [[ax, ay], [bx, by]] = this.lines[n - this.dots.length].map((end) => this.centres[end]);
+        const along = ((x - ax) * (bx - ax) + (y - ay) * (by - ay)) / ((bx - ax) ** 2 + (by - ay) ** 2 || 1);
+        const part = Math.max(0, Math.min(1, along));
+        return Math.hypot(x - ax - part * (bx - ax), y - ay - part * (by - ay)) + this.radius + 2;
+      }, REACH);
+    },
+    press(event) {
+      this.$refs.svg.setPointerCapture(event.pointerId);
+      this.travelled = this.fingers.size ? Infinity : 0;
+      this.fingers.set(event.pointerId, this.point(event));
+    },
+    move(event) {
+      const [now, before] = [this.point(event), this.fingers.get(event.pointerId)];
+      this.hovered = before ? -1 : this.nearest(now);
+      if (!before) return;
+      const distance = (a, b) => Math.hypot(a[0] - b[0], a[1] - b[1]);
+      const other = [...this.fingers.values()].find((each) => each !== before);
+      this.fingers.set(event.pointerId, now);
+      this.travelled += distance(now, before);
+      if (other) this.zoomBy((distance(now, other) + 1) / (distance(before, other) + 1), other);
+      else this.pan([now[0] - before[0], now[1] - before[1]]);
+    },
+    release(event) {
+      if (this.fingers.delete(event.pointerId) && this.travelled < 6) this.choose(this.nearest(this.point(event)));
+    },
+    cancel(event) {
+      this.fingers.delete(event.pointerId);
+    },
+    wheel(event) {
+      if (!event.ctrlKey && this.zoom <= 1) return; // the page scrolls
+      event.preventDefault();
+      this.zoomBy(Math.exp(-event.deltaY / 300), this.point(event));
+    },
+    key(event) {
+      if (event.ctrlKey || event.altKey || event.metaKey) return;
+      const factor = { "+": 2, "=": 2, "-": 0.5 }[event.key];
+      const arrow = ARROWS[event.key];
+      if (!factor && !arrow) return;
+      event.preventDefault();
+      if (factor) return this.zoomBy(factor);
+      const from = this.centres[this.chosen];
+      const [x, y] = from || this.size.map((part) => part / 2);
+      const next = this.cheapest(([cx, cy], n) => {
+        if (!from) return Math.hypot(cx - x, cy - y);
+        const ahead = (cx - x) * arrow[0] + (cy - y) * arrow[1];
+        const aside = Math.abs((cx - x) * arrow[1] + (cy - y) * arrow[0]);
+        // Twins in the same spot follow each other in the order of the list.
+        const passed = ahead || aside ? ahead <= 0 : (n - this.chosen) * (arrow[0] + arrow[1]) <= 0;
+        return passed ? Infinity : ahead + 2 * aside + Math.abs(n - this.chosen) / 1e6;
+      });
+      this.choose(next);
+    },
+  },
+};

@@ -1,0 +1,200 @@
+"""Questions about relationships: a form, the answer as a sentence and a picture, and files."""
+
+from functools import partial
+from typing import Final
+
+from nicegui import ui
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.slider import TimeSlider
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.graphs import formats, questions
+from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
+from twinledger.mirror.graphs.formats import Format
+from twinledger.mirror.reading import menus
+from twinledger.mirror.reading.view import View
+
+_QUESTIONS: Final = {
+    Question.AROUND: "What is around it?",
+    Question.DOWNSTREAM: "What lies downstream?",
+    Question.UPSTREAM: "What lies upstream?",
+    Question.IMPACT: "What loses its supply if it fails?",
+    Question.PATH: "What is the shortest path?",
+    Question.CYCLES: "Which cycles are there?",
+    Question.PARTS: "What are its parts?",
+    Question.NETWORK: "The whole network",
+}
+_FILES: Final = {Format.JSON: "JSON", Format.GRAPHML: "GraphML", Format.SVG: "SVG"}
+_BACKWARDS: Final = {
+    Question.PATH: ("Along the arrows", "In either direction"),
+    Question.PARTS: ("From whole to part", "From part to whole"),
+}
+_AROUND_STEPS: Final = 3
+_LISTED_MAX: Final = 100
+_MODELS_MAX: Final = 8
+_CYCLES_MAX: Final = 10
+_INDENT_MAX: Final = 10
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    frame.heading("Graph")
+    twin_id = visit.parameter("twin")
+    name = visit.parameter("question", Question.AROUND)
+    if name not in _QUESTIONS:
+        raise LedgerError(Code.BAD_REQUEST, f"there is no question {excerpt(name)}")
+    question = Question(name)
+    _form(visit, question)
+    if not twin_id and question not in (Question.NETWORK, Question.CYCLES):
+        await _invite(visit)
+        return
+    if question is Question.PATH and not visit.parameter("target"):
+        with elements.card():
+            elements.empty(f"From {twin_id} to where?", "Enter the twin at which the path ends.")
+        return
+
+    async def load() -> tuple[Graph, str, list[str]]:
+        return await visit.ask(_pictured, question, dict(visit.parameters), _scope(visit, question))
+
+    region = Region("the answer", load, partial(_draw, visit))
+    span = await visit.ask(menus.span)
+    TimeSlider(visit, span.earliest_us if span else words.now_us(), region.reload)
+    await region.reload()
+
+
+def _scope(visit: Visit, question: Question) -> Scope:
+    names = tuple(visit.parameter("names").replace(",", " ").split())
+    steps = visit.number("steps")
+    usual = _AROUND_STEPS if question is Question.AROUND else STEPS_MAX
+    return Scope(names, usual if steps is None else steps, time_us=visit.time())
+
+
+def _pictured(
+    view: View, question: Question, parameters: dict[str, str], scope: Scope
+) -> tuple[Graph, str, list[str]]:
+    """Returns the answer, its picture, and the notes on what that lacks."""
+    graph = questions.answer(
+        view,
+        question,
+        parameters.get("twin", "").strip() or None,
+        scope,
+        target_id=parameters.get("target", "").strip(),
+        backwards=bool(parameters.get("backwards")),
+    )
+    at = {"at": parameters.get("at")}
+    picture = formats.picture(graph, lambda twin: elements.address(f"/twins/{twin}", at))
+    return graph, picture, formats.picture_notes(graph)
+
+
+def _form(visit: Visit, question: Question) -> None:
+    with elements.card(), elements.form("/graph"):
+        options = {each.value: text for each, text in _QUESTIONS.items()}
+        elements.field("Twin", "twin", visit.parameter("twin"), placeholder="its id")
+        elements.choice("Question", "question", options, question)
+        if question is Question.PATH:
+            elements.field("To the twin", "target", visit.parameter("target"), placeholder="its id")
+        if question in _BACKWARDS:
+            directions = dict(zip(("", "true"), _BACKWARDS[question], strict=True))
+            elements.choice("Direction", "backwards", directions, visit.parameter("backwards"))
+        usual = "like the twin's own" if question is Question.IMPACT else "all"
+        elements.field("Relationships named", "names", visit.parameter("names"), placeholder=usual)
+        steps = elements.field("Steps at most", "steps", visit.parameter("steps"), "number")
+        steps.set(min=1, max=STEPS_MAX)
+        steps.set(placeholder=_AROUND_STEPS if question is Question.AROUND else "all")
+        Tag("button", "button", "Ask", type="submit")
+
+
+async def _invite(visit: Visit) -> None:
+    """Says how to begin, with questions about a twin that has relationships."""
+    example = await visit.ask(questions.network, Scope(twins=2))
+    with elements.card(classes="graph-invitation"):
+        if not example.relationships:
+            elements.empty("No twins are related yet.", "Or none that you may see.")
+            return
+        twin_id = example.relationships[0].target_id
+        elements.empty("Ask how twins depend on each other", f"Enter a twin, or try {twin_id}:")
+        with elements.line(classes="chips"):
+            for question, text in _QUESTIONS.items():
+                address = elements.address("/graph", {"twin": twin_id, "question": question})
+                elements.link(text, address, "chip")
+
+
+def _draw(visit: Visit, answer: tuple[Graph, str, list[str]]) -> None:
+    graph, picture, notes = answer
+    with frame.columns() as (wide, narrow):
+        with wide, elements.card(classes="stack close"):
+            Tag("h2", "name", graph.title)
+            Tag("p", text=_sentence(graph, visit.parameter("target")), role="status")
+            if notes:
+                elements.note(" ".join(notes))
+            if graph.relationships:
+                # The one piece of markup in the explorer: `formats` writes it with a serialiser.
+                ui.html(picture, sanitize=False).classes("graph-picture")
+        with narrow:
+            _details(visit, graph)
+            with elements.card("Save the answer"), elements.line(classes="beside"):
+                for form, label in _FILES.items():
+                    elements.button(label, partial(_save, visit, graph, form))
+
+
+async def _save(visit: Visit, graph: Graph, form: Format) -> None:
+    content = await visit.ask(lambda _view: formats.written(graph, form))
+    ui.download.content(content, f"{graph.file_stem}.{form}", form.media_type)
+
+
+def _sentence(graph: Graph, target_id: str) -> str:
+    """Returns the answer in a sentence or two."""
+    number = len(graph.others)
+    twins = words.count(number, "twin") if number else "No twin"
+    ending, are = ("", "are") if number > 1 else ("s", "is")
+    steps = words.count(max((twin.depth for twin in graph.twins), default=0), "step")
+    within = f", within {steps}" if number else ""
+    none = "None was found within the limits." if graph.cut else "There is none."
+    sentence = {
+        Question.DOWNSTREAM: f"{twins} lie{ending} downstream{within}.",
+        Question.UPSTREAM: f"{twins} lie{ending} upstream{within}.",
+        Question.AROUND: f"{twins} {are} connected to it{within}.",
+        Question.IMPACT: f"{twins} lose{ending} {'their' if number > 1 else 'its'} supply."
+        " Twins downstream that can be supplied another way do not count.",
+        Question.PATH: f"It reaches {target_id} in {steps}." if graph.paths else none,
+        Question.CYCLES: f"{words.count(len(graph.twins), 'twin')} can be reached from themselves."
+        if graph.paths
+        else none,
+        Question.PARTS: f"It has {words.count(number, 'part')}, each counted once.",
+        Question.NETWORK: f"{twins} {are} joined by"
+        f" {words.count(len(graph.relationships), 'relationship')}.",
+    }[graph.question]
+    return sentence + (f" Followed: {', '.join(graph.names)}." if graph.names else "")
+
+
+def _details(visit: Visit, graph: Graph) -> None:
+    if graph.question is Question.CYCLES and graph.paths:
+        with elements.card("Shortest cycles"):
+            for cycle in graph.paths[:_CYCLES_MAX]:
+                route = " → ".join(cycle[:_LISTED_MAX]) + (" → …" if cycle[_LISTED_MAX:] else "")
+                elements.line(route, "entry")
+    if graph.parts[1:]:
+        _parts_list(graph, visit.parameter("at"))
+    if graph.others:
+        with elements.card("Twins by model"):
+            counts = list(graph.models.items())
+            for model, count in counts[:_MODELS_MAX]:
+                elements.facts({words.model(model): f"{count:,}"})
+            if others := sum(count for _, count in counts[_MODELS_MAX:]):
+                elements.facts({"Others": f"{others:,}"})
+
+
+def _parts_list(graph: Graph, at: str) -> None:
+    with elements.card("Parts list"):
+        for part in graph.parts[:_LISTED_MAX]:
+            with elements.line().style(f"padding-left: {min(part.depth, _INDENT_MAX) * 16}px"):
+                elements.twin_link(part.twin_id, at)
+                if part.repeated:
+                    elements.text(" see above", "note")
+                elif part.used_by > 1:
+                    elements.text(f" shared by {part.used_by}", "note")
+        if graph.parts[_LISTED_MAX:]:
+            elements.note(f"The JSON file has all {len(graph.parts):,} lines.")

@@ -1,0 +1,289 @@
+"""The map: twins where they are, coloured by a number that moves with the time slider."""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.explorer import claims, elements, frame, map_canvas, units, verifying, words
+from twinledger.mirror.explorer.charts import TimeChart
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.map_canvas import MapCanvas, Reading
+from twinledger.mirror.explorer.slider import TimeSlider
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.graphs import coordinates, maps
+from twinledger.mirror.graphs.maps import Map, Scale
+from twinledger.mirror.reading import filters, samples, twins
+from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import phrases
+
+_NONE: Final = "none"
+_CHART_POINTS: Final = 120
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    heading, search = frame.heading("Map"), visit.parameter("q")
+    plan = await visit.ask(maps.draw, filters.parse_search(search))
+    with heading.actions.classes("map-choices"), elements.form("/map", "field", role="search"):
+        elements.field("Only twins like", "q", search, "search", placeholder="name, or owner=…")
+    if not plan.dots:
+        with elements.card():
+            if search:
+                elements.empty("No twin matches.", "Empty the filter to see them all.")
+            else:
+                elements.empty("There are no twins that you may see.", "They will appear here.")
+        return
+    page = _MapPage(visit, plan)
+    await page.choose_quantities(heading.actions)
+    await page.card.choose(visit.parameter("twin"))
+    await page.paint()
+
+
+class _MapPage:
+    """The picture with its slider, the chosen twin, and the legend."""
+
+    def __init__(self, visit: Visit, plan: Map) -> None:
+        self._visit, self._plan = visit, plan
+        self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
+        with frame.columns() as (wide, narrow):
+            with wide, elements.card(classes="map-card"):
+                self._canvas = MapCanvas(plan, self._ready, self._choose)
+                earliest_us = plan.span.earliest_us if plan.span else words.now_us()
+                self._slider = TimeSlider(visit, earliest_us, self.paint, playable=True)
+            with narrow:
+                self.card = _TwinCard(visit, plan, self._slider, self._scales)
+                with elements.card():
+                    self._legend = Region("the values", self._read, self._draw_legend)
+                elements.note(" ".join(_remarks(plan)))
+        visit.follow(self._keep_up)
+
+    async def choose_quantities(self, box: Tag) -> None:
+        """Adds the menus for colour and width, with the choices of the address or usual ones."""
+        plan = self._plan
+        options = {each.key: _title(each, plan.quantities) for each in plan.quantities}
+        for role, ids in (("colour", plan.dots), ("width", plan.lines)):
+            if not (ids and options):
+                continue
+            key = self._visit.parameter(role)
+            if key not in (_NONE, *options):
+                usual = await self._visit.ask(maps.usual_quantity, plan, list(ids))
+                key = usual.key if usual else _NONE
+            await self._rescale(role, key)
+            with box:
+                change = partial(self._change, role)
+                elements.choice(role.capitalize(), role, options | {_NONE: "None"}, key, change)
+
+    async def paint(self) -> None:
+        """Shows the values of the slider's time."""
+        await self._legend.reload()
+        await self.card.refresh()
+
+    async def _keep_up(self) -> None:
+        await self._legend.keep_up()
+        await self.card.keep_up()
+
+    async def _ready(self) -> None:
+        self._canvas.mark(self._visit.parameter("twin"))
+        await self._legend.reload()
+
+    async def _choose(self, twin_id: str) -> None:
+        self._visit.remember(twin=twin_id)
+        await self.card.choose(twin_id)
+
+    async def _point_out(self, twin_id: str) -> None:
+        self._canvas.mark(twin_id)
+        await self._choose(twin_id)
+
+    async def _change(self, role: str, key: str) -> None:
+        self._visit.remember(**{role: key})
+        await self.paint()
+
+    async def _rescale(self, role: str, key: str) -> None:
+        plan, known = self._plan, self._scales[role]
+        quantity = next((each for each in plan.quantities if each.key == key), None)
+        if quantity is None:
+            self._scales[role] = None
+        elif known is None or known.quantity != quantity:
+            ids = plan.twin_ids if role == "colour" else list(plan.lines)
+            self._scales[role] = await self._visit.ask(maps.scale, quantity, ids, plan.span)
+
+    async def _read(self) -> tuple[Reading, Scale | None, Scale | None]:
+        for role in self._scales:
+            if (key := self._visit.parameter(role)) in self._keys():
+                await self._rescale(role, key)
+        colour, width = self._scales.values()
+        at_us = self._slider.at_us
+        try:
+            reading = await self._visit.ask(map_canvas.read, self._plan, colour, width, at_us)
+        except LedgerError:
+            self._canvas.paint(Reading({}, {}, None), None, None)  # not another time's colours
+            raise
+        self._canvas.paint(reading, colour, width)
+        return reading, colour, width
+
+    def _keys(self) -> list[str]:
+        return [_NONE, *(each.key for each in self._plan.quantities)]
+
+    def _draw_legend(self, answer: tuple[Reading, Scale | None, Scale | None]) -> None:
+        reading, colour, width = answer
+        if colour:
+            with elements.line():
+                _colour_legend(colour, self._plan)
+                self._extremes(reading.colour, colour.quantity)
+        if width:
+            _width_legend(width, self._plan)
+        _shape_legend(self._plan, reading, colour)
+
+    def _extremes(self, numbers: dict[str, float], quantity: Quantity) -> None:
+        if not numbers:
+            elements.note("No twin had such a value at this time.")
+            return
+        for label, pick in (("Lowest", min), ("Highest", max)):
+            twin_id = pick(numbers, key=numbers.__getitem__)
+            with elements.fact(label):
+                elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
+                elements.text(f" {words.value(numbers[twin_id], quantity.unit)}")
+
+
+def _title(quantity: Quantity, among: Sequence[Quantity]) -> str:
+    """Returns `Pressure, m`; with the section if another quantity has the same path."""
+    name = quantity.label or quantity.path
+    if any(other.path == quantity.path and other != quantity for other in among):
+        name += f" ({quantity.key.partition('/')[0]})"
+    unit = units.symbol(quantity.unit)
+    return name[:1].upper() + name[1:] + (f", {unit}" if unit else "")
+
+
+def _colour_legend(scale: Scale, plan: Map) -> None:
+    Tag("h2", text=_title(scale.quantity, plan.quantities))
+    elements.line(classes="legend-colours").style(f"background: {map_canvas.GRADIENT}")
+    with elements.line(classes="legend-ends note"):
+        elements.text(f"≤ {words.number(scale.low)}")
+        elements.text(words.number((scale.low + scale.high) / 2))
+        elements.text(f"≥ {words.number(scale.high)}")
+
+
+def _width_legend(scale: Scale, plan: Map) -> None:
+    with elements.line():
+        Tag("h2", text=_title(scale.quantity, plan.quantities))
+        elements.line(classes="legend-widths")
+        with elements.line(classes="legend-ends note"):
+            elements.text("0")
+            most = words.number(max(abs(scale.low), abs(scale.high)))
+            elements.text(f"≥ {most}" + (", either way" if scale.low < 0 else ""))
+
+
+def _shape_legend(plan: Map, reading: Reading, colour: Scale | None) -> None:
+    entries = {
+        shape: ", ".join(map(words.model, map_canvas.rare_models(plan, ids)))
+        for shape, ids in (("large", plan.dots), ("square", plan.lines))
+    }
+    if colour and plan.dots.keys() - reading.colour.keys():
+        entries["hollow"] = f"no {colour.quantity.path}"
+    if not plan.quantities:
+        elements.note("These twins have no numbers by which to colour them.")
+    with elements.line(classes="legend-shapes note"):
+        for shape, meaning in entries.items():
+            if meaning:
+                elements.text(meaning, shape)
+
+
+def _remarks(plan: Map) -> list[str]:
+    """Returns sentences on how the twins were placed, and which are missing."""
+    drawn = words.count(len(plan.twin_ids), "twin")
+    if not plan.sources:
+        remarks = [
+            f"{drawn}, arranged by their relationships.",
+            "With x and y, or longitude and latitude, they would be drawn where they are.",
+        ]
+    else:
+        paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
+        remarks = [f"{drawn} of today, placed by {phrases.listing(paths)}."]
+    if plan.cut:
+        remarks.append("There are more than a map can hold: use the filter to see the others.")
+    elif plan.unplaced:
+        remarks.append(f"Not drawn, for lack of a position: {words.count(plan.unplaced, 'twin')}.")
+    return remarks
+
+
+class _TwinCard:
+    """The chosen twin with one value, who reported it, and a small chart of it."""
+
+    def __init__(
+        self, visit: Visit, plan: Map, slider: TimeSlider, scales: dict[str, Scale | None]
+    ) -> None:
+        self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
+        self._twin_id = ""
+        self._charted: tuple[str, str, int] | None = None
+        self._points: list[tuple[int, float | None]] = []
+        with elements.card(classes="map-twin stack close"):
+            self._region = Region("the twin", self._load, self._draw, "stack close")
+            self._chart_box = elements.line()
+            with self._chart_box:
+                self._chart = TimeChart("The value over time", bare=True)
+        self.refresh, self.keep_up = self._region.reload, self._region.keep_up
+
+    async def choose(self, twin_id: str) -> None:
+        """Shows another twin; none if the id is empty."""
+        self._twin_id = twin_id
+        await self.refresh()
+
+    async def _load(self) -> tuple[TwinDetail, Value | None, str] | None:
+        twin_id, at_us = self._twin_id, self._slider.at_us
+        wanted = [scale.quantity.key for scale in self._scales.values() if scale]
+        try:
+            if not twin_id:
+                return None
+            twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
+            if key and self._charted != (twin_id, key, twin.version):
+                chart = await self._visit.ask(samples.chart, twin_id, key, points=_CHART_POINTS)
+                self._points = [(each.from_us, each.mean) for each in chart.buckets]
+                self._charted = twin_id, key, twin.version
+            return twin, value, self._slider.at
+        finally:
+            current = self._charted is not None and self._charted[0] == twin_id
+            self._chart_box.set_visibility(current and len(self._points) > 1)
+            self._chart.show(self._points, mark_us=at_us)
+
+    def _draw(self, answer: tuple[TwinDetail, Value | None, str] | None) -> None:
+        if answer is None:
+            elements.empty("Choose a twin", "Click it, or use the arrow keys on the map.")
+            return
+        twin, value, at = answer
+        with elements.line(classes="card-head"):
+            with elements.line():
+                Tag("h2", "name", twin.id)
+                elements.note(f"{twin.model_label or words.model(twin.model)} of {twin.owner}")
+            elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
+        if value is None:
+            elements.note("It had no numbers at this time." if at else "It has no numbers.")
+            return
+        with elements.line(classes="apart"):
+            elements.line(words.value(value.value, value.unit), "figure")
+            verifying.button(self._visit, claims.of_value(self._visit, twin.id, value))
+        elements.note(
+            f"{value.label or value.path}, reported by {words.authors(value.origin.authors)}"
+            f" for {words.moment(value.time_us)}"
+        )
+
+
+def _value_of(
+    view: View, twin_id: str, wanted: Sequence[str], plan: Map, time_us: int | None
+) -> tuple[TwinDetail, str, Value | None]:
+    """Returns a twin as it is, the key of its most telling number, and that number at a time."""
+    twin = twins.get(view, twin_id)
+    positions = {key for source in plan.sources for key in source.keys}
+    keys = [key for key in _numbers_of(twin) if key not in positions]
+    key = next((each for each in (*wanted, *keys) if each in keys), "")
+    if time_us is None or not key:
+        return twin, key, _numbers_of(twin).get(key)
+    if not twins.values_at(view, key, time_us=time_us, twin_ids=[twin_id]):
+        return twin, key, None
+    return twin, key, _numbers_of(twins.get(view, twin_id, time_us=time_us)).get(key)
+
+
+def _numbers_of(twin: TwinDetail) -> dict[str, Value]:
+    values = (*(series.last for series in twin.series), *twin.properties)
+    return {each.key: each for each in values if coordinates.number_in(each.value) is not None}
