@@ -10,7 +10,17 @@ from starlette.types import Scope
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import frame
 from twinledger.mirror.explorer.frame import Page
-from twinledger.mirror.explorer.pages import chain, compare, members, overview, search, twin, twins
+from twinledger.mirror.explorer.pages import (
+    chain,
+    compare,
+    graph,
+    members,
+    overview,
+    search,
+    twin,
+    twins,
+)
+from twinledger.mirror.explorer.pages import map as map_page
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.web.errors import error_response
 
@@ -35,6 +45,8 @@ PAGES: Final = (
     Page("/twins", "Twins", twins.show),
     Page("/twins/{twin}", "Twins", twin.show),
     Page("/compare", "Compare", compare.show),
+    Page("/map", "Map", map_page.show),
+    Page("/graph", "Graph", graph.show),
     Page("/blocks", "Blocks", chain.show_blocks),
     Page("/blocks/{height}", "Blocks", chain.show_block),
     Page("/transactions/{transaction}", "Blocks", chain.show_transaction),
