@@ -15,14 +15,14 @@ export default {
         <path class="links" :d="links.map(segment).join('')" />
         <path v-for="(ends, n) in lines" class="line" :d="segment(ends)" :data-twin="ids[dots.length + n]"
               :style="{ stroke: colours[dots.length + n], strokeWidth: 1.25 + 8 * (widths[n] ?? 0) }" />
-        <template v-for="n in marks">
-          <rect v-if="n >= dots.length && centres[n]" class="mark" :x="centres[n][0] - 4" :y="centres[n][1] - 4"
-                width="8" height="8" :style="{ fill: colours[n] }" />
-        </template>
         <template v-for="n in order" :key="n">
           <circle v-if="centres[n]" :class="{ plain: !colours[n] }" :data-twin="ids[n]"
                   :cx="centres[n][0]" :cy="centres[n][1]" :r="marked.has(n) ? radius + 3.5 : radius"
                   :style="{ fill: colours[n] }" />
+        </template>
+        <template v-for="n in marks">
+          <rect v-if="n >= dots.length && centres[n]" class="mark" :x="centres[n][0] - 3.5" :y="centres[n][1] - 3.5"
+                width="7" height="7" :style="{ fill: colours[n] }" />
         </template>
         <template v-if="dots.length <= 40">
           <text v-for="n in order" v-show="centres[n]" :x="centres[n]?.[0]"

@@ -5,10 +5,12 @@ can become markup. A picture has no script and refers to nothing outside itself.
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from io import BytesIO
+from itertools import chain, islice, pairwise
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, tostring
 
@@ -19,21 +21,28 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.graphs import layout
 from twinledger.mirror.graphs.answers import Graph, Question
-from twinledger.mirror.graphs.layout import Link, Point
+from twinledger.mirror.graphs.layout import Layered, Link, Point
 
 PICTURE_TWINS_MAX: Final = 300
 PICTURE_LINKS_MAX: Final = 1_200
 
 _INK: Final = "#17211e"
 _GREY: Final = "#5d6b66"
-_LINE: Final = "#9aa8a2"
+_STROKES: Final = (
+    ("#7b8983", "none"),
+    ("#4299d6", "5 3"),
+    ("#862a96", "2 2"),
+    ("#545cc4", "8 2 2 2"),
+    ("#17211e", "1 4"),
+)
+"""The colour and the dashes of arrows, for the most frequent names of relationships."""
 _MARGIN: Final = 16
 _BOX_HEIGHT: Final = 28
-_LETTER_WIDTH: Final = 7.2
+_LETTER_WIDTH: Final = 6.8
 _LABEL_LENGTH: Final = 26
 _NOTE_WIDTH: Final = 520
-_NOTE_HEIGHT: Final = 20
-_NAMED_LINKS_MAX: Final = 40
+_KEY_WIDTH: Final = 240
+_LINE_HEIGHT: Final = 20
 
 
 class Format(StrEnum):
@@ -87,29 +96,28 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
     With `address_of`, each twin is a link, and the notes on what is missing are left to the page.
     """
     twins = graph.twins[:PICTURE_TWINS_MAX]
-    links = _links(graph)
-    links = {link: links[link] for link in list(links)[:PICTURE_LINKS_MAX]}
-    named = len(links) <= _NAMED_LINKS_MAX and len(set(links.values())) > 1
-    sheet = _Sheet.of(_layers(graph, links), links, named)
+    links = dict(islice(_links(graph).items(), PICTURE_LINKS_MAX))
+    layers = {twin.id: twin.depth for twin in twins}
+    if graph.question is not Question.PATH:
+        layers = layout.flow_layers(list(layers), links)
+    arranged = layout.layered(layers, links)
+    names = [name for name, _ in Counter(links.values()).most_common()]
+    key = names if len(names) <= len(_STROKES) else [*names[: len(_STROKES) - 1], "others"]
     notes = [] if address_of else picture_notes(graph)
-    width = max(sheet.width, _NOTE_WIDTH if notes else 0)
-    height = sheet.height + _NOTE_HEIGHT * len(notes)
-    root = Element("svg", xmlns="http://www.w3.org/2000/svg", role="group")
-    root.attrib |= {"width": f"{width:.0f}", "height": f"{height:.0f}", "font-size": "12"}
-    root.attrib |= {"viewBox": f"0 0 {width:.0f} {height:.0f}", "aria-label": graph.title}
-    root.attrib |= {"font-family": "system-ui, sans-serif"}
-    _add(root, "rect", width="100%", height="100%", fill="#fff")
-    arrow = _add(root, "marker", id="arrow", viewBox="0 0 8 8", refX=8, refY=4, orient="auto")
-    arrow.attrib |= {"markerWidth": "7", "markerHeight": "7"}
-    _add(arrow, "path", d="M0 0L8 4L0 8z", fill=_LINE)
+    sheet = _Sheet.of(arranged, top=_LINE_HEIGHT * (len(notes) + len(key)))
+    root = _root(graph, max(sheet.width, _NOTE_WIDTH if notes else _KEY_WIDTH), sheet.height)
+    for number, text in enumerate((*notes, *(printable(name, _LABEL_LENGTH) for name in key))):
+        y, is_key = _MARGIN + _LINE_HEIGHT * number, number >= len(notes)
+        if is_key:
+            _draw_arrow(root, f"M{_MARGIN} {y}h32", number - len(notes))
+        _add(root, "text", x=_MARGIN + (40 if is_key else 0), y=y + 4, fill=_GREY).text = text
     for link, name in links.items():
-        _draw_link(root, sheet, link, name, named)
+        stroke = key.index(name) if name in key else len(key) - 1
+        arrow = _draw_arrow(root, sheet.path(arranged.routes[link]), stroke)
+        _add(arrow, "title").text = printable(f"{link[0]} {name} {link[1]}")
     for twin in twins:
         parent = _add(root, "a", href=address_of(twin.id)) if address_of else _add(root, "g")
-        _draw_twin(parent, sheet, twin, chosen=twin.id == graph.twin_id)
-    for number, note in enumerate(notes):
-        y = sheet.height + _NOTE_HEIGHT * number + 4
-        _add(root, "text", x=_MARGIN, y=y, fill=_GREY).text = note
+        _draw_twin(parent, sheet, twin, arranged.twins[twin.id], chosen=twin.id == graph.twin_id)
     return tostring(root, encoding="unicode")
 
 
@@ -134,77 +142,86 @@ def _links(graph: Graph) -> dict[Link, str]:
     return links
 
 
-def _layers(graph: Graph, links: Mapping[Link, str]) -> dict[str, int]:
-    twins = graph.twins[:PICTURE_TWINS_MAX]
-    if graph.twin_id is None or graph.question is Question.AROUND:
-        return layout.flow_layers([twin.id for twin in twins], links)
-    sign = -1 if graph.question is Question.UPSTREAM else 1
-    return {twin.id: sign * twin.depth for twin in twins}
-
-
 @dataclass(frozen=True, slots=True)
 class _Sheet:
-    """The size of a picture, and the centres of its boxes. Layers are rows or columns."""
+    """Turns the points of a layout into pixels. Layers are rows, or else columns."""
 
-    centres: dict[str, Point]
-    box_width: float
     in_rows: bool
+    box: Point
+    steps: Point
+    corner: Point
     width: float
     height: float
 
     @classmethod
-    def of(cls, layers: Mapping[str, int], links: Mapping[Link, str], named: bool) -> "_Sheet":
+    def of(cls, arranged: Layered, top: float) -> "_Sheet":
         """Returns the narrower arrangement, because pages scroll down better than sideways."""
-        points = layout.layered(layers, links)
-        box = 16 + _LETTER_WIDTH * min(max(map(len, layers), default=0), _LABEL_LENGTH)
-        along = max((point[0] for point in points.values()), default=0)
-        across = max((point[1] for point in points.values()), default=0)
-        row_steps = box + 12, _BOX_HEIGHT + (44 if named else 26)
-        column_steps = box + (96 if named else 56), _BOX_HEIGHT + 8
-        in_rows = along * row_steps[0] <= max(across * column_steps[0], _NOTE_WIDTH)
-        step_x, step_y = row_steps if in_rows else column_steps
-        left, top = 2 * _MARGIN + box / 2, 2 * _MARGIN + _BOX_HEIGHT / 2
-        centres = {}
-        for twin, point in points.items():
-            x, y = point if in_rows else point[::-1]
-            centres[twin] = left + x * step_x, top + y * step_y
+        points = [*arranged.twins.values(), *chain.from_iterable(arranged.routes.values())]
+        along, across = (max((point[axis] for point in points), default=0) for axis in (0, 1))
+        letters = min(max(map(len, arranged.twins), default=0), _LABEL_LENGTH)
+        box = 16 + _LETTER_WIDTH * letters, _BOX_HEIGHT
+        in_rows = along * (box[0] + 12) <= max(across * (box[0] + 64), _NOTE_WIDTH)
+        steps = (box[0] + 12, box[1] + 28) if in_rows else (box[0] + 64, box[1] + 8)
         columns, rows = (along, across) if in_rows else (across, along)
-        return cls(centres, box, in_rows, 2 * left + columns * step_x, 2 * top + rows * step_y)
+        x, y = _MARGIN + box[0] / 2, _MARGIN + box[1] / 2
+        width, height = 2 * x + columns * steps[0], top + 2 * y + rows * steps[1]
+        return cls(in_rows, box, steps, (x, top + y), width + 8, height + 8)
 
-    def curve(self, link: Link) -> list[Point]:
-        """Returns the four points of the Bézier curve from one box's border to another's."""
-        # With rows, u runs along a layer and v across; with columns they are y and x.
-        order = 1 if self.in_rows else -1
-        (u1, v1), (u2, v2) = (self.centres[twin][::order] for twin in link)
-        half = (_BOX_HEIGHT if self.in_rows else self.box_width) / 2
-        if v1 == v2:
-            u1, u2, edge = u1 - 8, u2 + 8, v1 + half
-            points = [(u1, edge), (u1, edge + 24), (u2, edge + 24), (u2, edge)]
-        else:
-            # An arrow against the flow runs beside the one that it may answer.
-            sign, aside = (1, 0) if v2 > v1 else (-1, 10)
-            u1, u2, v1, v2 = u1 + aside, u2 + aside, v1 + sign * half, v2 - sign * half
-            points = [(u1, v1), (u1, (v1 + v2) / 2), ((u1 + 7 * u2) / 8, (v1 + v2) / 2), (u2, v2)]
-        return [(u, v) if self.in_rows else (v, u) for u, v in points]
+    def pixel(self, point: Point, aside: float = 0, ahead: float = 0) -> Point:
+        """Returns a point's pixel, moved along its layer and towards the next one."""
+        (u, v), (x, y) = (point, (aside, ahead)) if self.in_rows else (point[::-1], (ahead, aside))
+        return self.corner[0] + u * self.steps[0] + x, self.corner[1] + v * self.steps[1] + y
+
+    def path(self, route: Sequence[Point]) -> str:
+        """Returns the SVG path from one box's border to another's."""
+
+        def at(point: Point, aside: float, ahead: float) -> str:
+            return "{:.0f},{:.0f}".format(*self.pixel(point, aside, ahead))
+
+        first, last = route[0], route[-1]
+        half, step = (pair[1 if self.in_rows else 0] for pair in (self.box, self.steps))
+        half /= 2
+        if first[1] == last[1]:
+            bend = f"{at(first, -8, half + 24)} {at(last, 8, half + 24)}"
+            return f"M{at(first, -8, half)}C{bend} {at(last, 8, half)}"
+        # An arrow against the flow runs beside the one that it may answer.
+        sign, aside = (1, 0) if last[1] > first[1] else (-1, 8)
+        edge, middle = sign * half, sign * step / 2
+        path = f"M{at(first, aside, edge)}"
+        for start, end in pairwise(route):
+            if start != first:
+                path += f"L{at(start, aside, edge)}"
+            path += f"C{at(start, aside, middle)} {at(end, aside, -middle * 1.2)}"
+            path += f" {at(end, aside, -edge)}"
+        return path
 
 
-def _draw_link(root: Element, sheet: _Sheet, link: Link, name: str, named: bool) -> None:
-    points = sheet.curve(link)
-    path = "M{} C{} {} {}".format(*(f"{x:.0f},{y:.0f}" for x, y in points))
-    line = _add(root, "path", d=path, fill="none", stroke=_LINE, marker_end="url(#arrow)")
-    _add(line, "title").text = printable(f"{link[0]} {name} {link[1]}")
-    if named:
-        x, y = ((a + 3 * b + 3 * c + d) / 8 for a, b, c, d in zip(*points, strict=True))
-        label = _add(root, "text", x=x, y=y + 3, text_anchor="middle", font_size=10, fill=_GREY)
-        label.attrib |= {"stroke": "#fff", "stroke-width": "4", "paint-order": "stroke"}
-        label.text = printable(name, _LABEL_LENGTH)
+def _root(graph: Graph, width: float, height: float) -> Element:
+    root = Element("svg", xmlns="http://www.w3.org/2000/svg", role="group")
+    root.attrib |= {"width": f"{width:.0f}", "height": f"{height:.0f}", "font-size": "12"}
+    root.attrib |= {"viewBox": f"0 0 {width:.0f} {height:.0f}", "aria-label": graph.title}
+    # A page may shrink it, but only as far as it stays legible.
+    root.attrib |= {"font-family": "Roboto, sans-serif", "style": f"min-width:{0.7 * width:.0f}px"}
+    _add(root, "rect", width="100%", height="100%", fill="#fff")
+    for number, (colour, _) in enumerate(_STROKES):
+        head = _add(root, "marker", id=f"head{number}", viewBox="0 0 8 8", refX=8, refY=4)
+        head.attrib |= {"markerWidth": "7", "markerHeight": "7", "orient": "auto"}
+        _add(head, "path", d="M0 0L8 4L0 8z", fill=colour)
+    return root
 
 
-def _draw_twin(parent: Element, sheet: _Sheet, twin: TracedTwin, chosen: bool) -> None:
-    x, y = sheet.centres[twin.id]
+def _draw_arrow(root: Element, path: str, stroke: int) -> Element:
+    colour, dashes = _STROKES[stroke]
+    arrow = _add(root, "path", d=path, fill="none", stroke=colour, stroke_dasharray=dashes)
+    arrow.set("marker-end", f"url(#head{stroke})")
+    return arrow
+
+
+def _draw_twin(parent: Element, sheet: _Sheet, twin: TracedTwin, at: Point, chosen: bool) -> None:
+    x, y = sheet.pixel(at)
     _add(parent, "title").text = printable(f"{twin.id} ({twin.model})" if twin.model else twin.id)
-    box = _add(parent, "rect", x=x - sheet.box_width / 2, y=y - _BOX_HEIGHT / 2, rx=6)
-    box.attrib |= {"width": f"{sheet.box_width:.0f}", "height": str(_BOX_HEIGHT)}
+    box = _add(parent, "rect", x=x - sheet.box[0] / 2, y=y - _BOX_HEIGHT / 2, rx=6)
+    box.attrib |= {"width": f"{sheet.box[0]:.0f}", "height": str(_BOX_HEIGHT)}
     box.attrib |= {"fill": _INK if chosen else "#f5f7f6", "stroke": _INK if chosen else "#c9d3cf"}
     ink = "#fff" if chosen else _INK
     label = _add(parent, "text", x=x, y=y + 4, text_anchor="middle", fill=ink)

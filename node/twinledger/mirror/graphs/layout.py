@@ -7,6 +7,8 @@ and always give the same picture for the same graph.
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import accumulate, pairwise
 from statistics import fmean
 from typing import Final, TypeAlias
 
@@ -16,69 +18,102 @@ Point: TypeAlias = tuple[float, float]
 Link: TypeAlias = tuple[str, str]
 
 _SWEEPS: Final = 7
+_LANE: Final = 0.15
+_POINTS_MAX: Final = 3_000
+"""Beyond so many twins and lanes, links run straight to their targets."""
+_ROOMY: Final = 4
+"""A picture that is narrower than so many twins gets room for one more."""
 _ASPECT: Final = 1.4
 """How much wider than high a picture of many separate groups is."""
 
 
+@dataclass(frozen=True, slots=True)
+class Layered:
+    """Twins in layers. A point is a position along a layer, and that layer; both count from 0.
+
+    Attributes:
+        twins: The point of each twin. Those of one layer are at least 1 apart.
+        routes: For each link, its points from source to target. It passes between other twins.
+    """
+
+    twins: dict[str, Point]
+    routes: dict[Link, list[Point]]
+
+
 def flow_layers(twins: Sequence[str], links: Iterable[Link]) -> dict[str, int]:
-    """Returns a layer for each twin, such that most relationships point to the next layer."""
+    """Returns a layer for each twin, such that only links that close a cycle point backwards."""
     network: nx.DiGraph[str] = nx.DiGraph()
     network.add_nodes_from(twins)
     network.add_edges_from(links)
-    either = network.to_undirected(as_view=True)
+    ordered = list(nx.dfs_postorder_nodes(network))[::-1]
+    rank = {twin: number for number, twin in enumerate(ordered)}
+    network.remove_edges_from([(s, t) for s, t in network.edges if rank[s] >= rank[t]])
     layers: dict[str, int] = {}
-    for first in twins:
-        if first not in layers:
-            group = {first: 0}
-            for near, far in nx.bfs_edges(either, first, sort_neighbors=sorted):
-                group[far] = group[near] + (1 if network.has_edge(near, far) else -1)
-            top = min(group.values())
-            layers.update({twin: layer - top for twin, layer in group.items()})
-    return layers
+    for twin in ordered:
+        layers[twin] = max((layers[source] + 1 for source in network.pred[twin]), default=0)
+    for twin in reversed(ordered):  # moving these down shortens more links than it lengthens
+        if len(network.succ[twin]) > len(network.pred[twin]):
+            layers[twin] = min(layers[target] for target in network.succ[twin]) - 1
+    return {twin: layers[twin] for twin in twins}
 
 
-def layered(layers: Mapping[str, int], links: Iterable[Link]) -> dict[str, Point]:
-    """Returns each twin's position along its layer, and that layer; both count from 0.
+def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
+    """Arranges twins within their layers, by the method of Sugiyama, Tagawa and Toda.
 
-    Twins of one layer are at least 1 apart. Sweeping down and up, each moves towards the mean of
-    its neighbours in the layers behind it: the barycentre heuristic of Sugiyama, Tagawa and Toda.
+    A link gets a narrow lane in each layer that it crosses. Sweeping down and up, twins and lanes
+    move towards the mean of their neighbours in the layer behind them.
     """
+    layer_of, paths = dict(layers), dict[Link, list[str]]()
     neighbours = defaultdict[str, list[str]](list)
     for source, target in links:
-        neighbours[source].append(target)
-        neighbours[target].append(source)
-    rows = defaultdict[int, list[str]](list)
-    along: dict[str, float] = {}
-    for twin, layer in layers.items():
-        along[twin] = len(rows[layer])
-        rows[layer].append(twin)
-    width = max(map(len, rows.values()), default=1) - 1
+        crossed = range(
+            layers[source], layers[target], 1 if layers[source] < layers[target] else -1
+        )
+        room = len(layer_of) + len(crossed) <= _POINTS_MAX
+        lanes = {f"{source} {target} {layer}": layer for layer in crossed[1:] if room}
+        layer_of.update(lanes)
+        paths[source, target] = [source, *lanes, target]
+        for first, second in pairwise(paths[source, target]):
+            neighbours[first].append(second)
+            neighbours[second].append(first)
+    rows = defaultdict[int, dict[str, float]](dict)
+    for each, layer in layer_of.items():
+        rows[layer][each] = 1 if each in layers else _LANE
+    width = max((sum(row.values()) for row in rows.values()), default=1)
+    width = max(width, min(width + 1, _ROOMY))
+    along = {each: width / 2 for each in layer_of}
     for sweep in range(_SWEEPS):
         sign = -1 if sweep % 2 else 1
         for layer in sorted(rows, reverse=sign < 0):
             wishes = {}
-            for twin in rows[layer]:
-                behind = [along[n] for n in neighbours[twin] if (layer - layers[n]) * sign > 0]
-                wishes[twin] = fmean(behind or [along[twin]])
-            along.update(_spread(wishes, width))
-    top = min(rows, default=0)
-    return {twin: (along[twin], layer - top) for twin, layer in layers.items()}
+            for each in rows[layer]:
+                behind = [along[n] for n in neighbours[each] if (layer - layer_of[n]) * sign > 0]
+                wishes[each] = fmean(behind or [along[each]])
+            along.update(_spread(wishes, rows[layer], width))
+    left, top = min(along.values(), default=0), min(rows, default=0)
+    points = {each: (along[each] - left, layer - top) for each, layer in layer_of.items()}
+    routes = {link: [points[each] for each in path] for link, path in paths.items()}
+    return Layered({twin: points[twin] for twin in layers}, routes)
 
 
-def _spread(wishes: Mapping[str, float], width: int) -> dict[str, float]:
-    """Returns the positions from 0 to `width` that are 1 apart and nearest to the wishes."""
+def _spread(
+    wishes: Mapping[str, float], sizes: Mapping[str, float], width: float
+) -> dict[str, float]:
+    """Returns the centres nearest to the wishes at which things fit side by side into a width."""
     ordered = sorted(wishes, key=wishes.__getitem__)
-    # Without each twin's rank, the positions only must not fall: pool adjacent violators.
+    ends = accumulate(sizes[each] for each in ordered)
+    packed = {each: end - sizes[each] / 2 for each, end in zip(ordered, ends, strict=True)}
+    # Their shifts from the packed row must never fall from left to right: pool adjacent violators.
     pools: list[tuple[float, int]] = []
-    for rank, twin in enumerate(ordered):
-        total, count = wishes[twin] - rank, 1
+    for each in ordered:
+        total, count = wishes[each] - packed[each], 1
         while pools and pools[-1][0] / pools[-1][1] > total / count:
             previous = pools.pop()
             total, count = total + previous[0], count + previous[1]
         pools.append((total, count))
-    slack = width + 1 - len(ordered)
+    slack = width - sum(sizes.values())
     shifts = [min(max(total / count, 0), slack) for total, count in pools for _ in range(count)]
-    return {twin: shifts[rank] + rank for rank, twin in enumerate(ordered)}
+    return {each: packed[each] + shift for each, shift in zip(ordered, shifts, strict=True)}
 
 
 def radial(twins: Sequence[str], links: Iterable[Link]) -> dict[str, Point]:

@@ -27,7 +27,9 @@ _NEIGHBOURS_MAX: Final = 10_000
 _CANDIDATES_MAX: Final = 30
 _EXAMPLES: Final = 100
 _MOMENTS: Final = 8
-_OUTLIERS: Final = 0.01
+_OUTLIERS: Final = 0.05
+_MANY: Final = 200
+"""Among so many values, the share `_OUTLIERS` at each end does not stretch the scale."""
 _LARGEST: Final = 1e300
 _GOLDEN: Final = (math.sqrt(5) - 1) / 2
 
@@ -217,7 +219,7 @@ def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | 
         for time_us in (*_moments(span), None)
         for number in numbers(view, quantity.key, twin_ids, time_us).values()
     ) or [0.0]
-    skipped = int(len(seen) * _OUTLIERS)
+    skipped = int(len(seen) * _OUTLIERS) if len(seen) >= _MANY else 0
     low, high = seen[skipped], seen[-1 - skipped]
     if math.isclose(low, high, abs_tol=1 / _LARGEST):
         low, high = seen[0], seen[-1]

@@ -91,14 +91,21 @@ def test_boxes_lie_inside_the_picture_and_never_overlap(size: tuple[int, int]) -
 
 
 def test_what_lies_upstream_is_drawn_above() -> None:
-    upstream = replace(PAIR, question=Question.UPSTREAM)
+    upstream = replace(PAIR, question=Question.UPSTREAM, relationships=PAIR.relationships[2:])
     a, b = parsed(formats.picture(upstream)).findall(f"{SVG}g/{SVG}rect")
     assert float(b.attrib["y"]) < float(a.attrib["y"])
 
 
 def test_layers_are_sorted_so_that_arrows_do_not_cross() -> None:
-    points = layout.layered({"a": 0, "b": 0, "y": 1, "x": 1}, [("a", "x"), ("b", "y")])
+    points = layout.layered({"a": 0, "b": 0, "y": 1, "x": 1}, [("a", "x"), ("b", "y")]).twins
     assert (points["a"][0], points["b"][0]) == (points["x"][0], points["y"][0])
+
+
+def test_a_long_arrow_passes_beside_the_twins_between_its_ends() -> None:
+    links = [("a", "b"), ("b", "c"), ("a", "c"), ("c", "a")]
+    arranged = layout.layered(layout.flow_layers("abc", links), links)
+    assert [layer for _, layer in arranged.routes["c", "a"]] == [2, 1, 0]
+    assert abs(arranged.routes["a", "c"][1][0] - arranged.twins["b"][0]) > 0.5
 
 
 def test_rings_give_every_twin_room_even_in_a_long_chain() -> None:

@@ -181,7 +181,7 @@ def _shape_legend(plan: Map, reading: Reading, colour: Scale | None) -> None:
         for shape, ids in (("large", plan.dots), ("square", plan.lines))
     }
     if colour and plan.dots.keys() - reading.colour.keys():
-        entries["hollow"] = f"no {colour.quantity.path}"
+        entries["hollow"] = f"white: no {colour.quantity.path}"
     if not plan.quantities:
         elements.note("These twins have no numbers by which to colour them.")
     with elements.line(classes="legend-shapes note"):
@@ -200,7 +200,7 @@ def _remarks(plan: Map) -> list[str]:
         ]
     else:
         paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
-        remarks = [f"{drawn} of today, placed by {phrases.listing(paths)}."]
+        remarks = [f"{drawn}, as related now, placed by {phrases.listing(paths)}."]
     if plan.cut:
         remarks.append("There are more than a map can hold: use the filter to see the others.")
     elif plan.unplaced:
@@ -263,10 +263,8 @@ class _TwinCard:
         with elements.line(classes="apart"):
             elements.line(words.value(value.value, value.unit), "figure")
             verifying.button(self._visit, claims.of_value(self._visit, twin.id, value))
-        elements.note(
-            f"{value.label or value.path}, reported by {words.authors(value.origin.authors)}"
-            f" for {words.moment(value.time_us)}"
-        )
+        elements.note(f"{value.label or value.path} at {words.moment(value.time_us)}")
+        elements.note(f"reported by {words.authors(value.origin.authors)}")
 
 
 def _value_of(
