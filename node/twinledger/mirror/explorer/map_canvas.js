@@ -14,7 +14,7 @@ export default {
            @pointerleave="hovered = -1" @wheel="wheel" @keydown="key">
         <path class="links" :d="links.map(segment).join('')" />
         <path v-for="(ends, n) in lines" class="line" :d="segment(ends)" :data-twin="ids[dots.length + n]"
-              :style="{ stroke: colours[dots.length + n], strokeWidth: 1.25 + 8 * (widths[n] ?? 0) }" />
+              :style="{ stroke: colours[dots.length + n], strokeWidth: 1.25 + 1.5 * radius * (widths[n] ?? 0) }" />
         <template v-for="n in order" :key="n">
           <circle v-if="centres[n]" :class="{ plain: !colours[n] }" :data-twin="ids[n]"
                   :cx="centres[n][0]" :cy="centres[n][1]" :r="marked.has(n) ? radius + 3.5 : radius"

@@ -80,10 +80,10 @@ class Search:
         self.depths[start] = 0
         level = [start]
         for depth in range(1, self.scope.steps + 1):
-            level = self._take(self._leaving(level, direction), depth)
+            level = self._take(self.leaving(level, direction), depth)
             if not level or self.cut or until in self.depths:
                 return self
-        if any(edge not in self.edges for edge in self._leaving(level, direction)):
+        if any(edge not in self.edges for edge in self.leaving(level, direction)):
             self.cut = Cut.STEPS
         return self
 
@@ -97,19 +97,19 @@ class Search:
     def load_around(self, twin_ids: Sequence[str]) -> Self:
         """Loads the relationships of twins that the reader may see, in both directions."""
         self.depths = dict.fromkeys(twin_ids, 0)
-        self._take(self._leaving(twin_ids, Direction.BOTH), 1)
+        self._take(self.leaving(twin_ids, Direction.BOTH), 1)
         return self
 
     def names_leaving(self, twin_id: str) -> tuple[str, ...]:
         """Returns the names of a twin's own relationships."""
         self.require(twin_id)
-        used = {name for _, name, _ in self._leaving([twin_id], Direction.DOWN)}
+        used = {name for _, name, _ in self.leaving([twin_id], Direction.DOWN)}
         return tuple(sorted(used)[: answers.NAMES_MAX])
 
     def supplied_from_outside(self) -> set[str]:
         """Returns the twins to which a relationship leads that the search did not follow."""
         self._deadline = time.monotonic() + answers.SECONDS_MAX
-        arriving = self._leaving(list(self.depths), Direction.UP)
+        arriving = self.leaving(list(self.depths), Direction.UP)
         supplied = {edge[_TARGET] for edge in arriving if edge not in self.edges}
         # Without time to look at every twin, none can be said to have no other supplier.
         return set(self.depths) if self._late() else supplied
@@ -144,7 +144,7 @@ class Search:
         depths.update(dict.fromkeys(level, depth))
         return level
 
-    def _leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
+    def leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
         """Yields the visible relationships of some twins, in an order that never varies."""
         columns = (_TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id)
         for side, end in ((Direction.DOWN, _SOURCE), (Direction.UP, _TARGET)):

@@ -5,8 +5,8 @@ they have changed.
 """
 
 import math
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -14,7 +14,7 @@ from twinledger.mirror.graphs import coordinates, layout
 from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Link, Point
-from twinledger.mirror.graphs.loading import Edge, Search
+from twinledger.mirror.graphs.loading import Direction, Search
 from twinledger.mirror.reading import menus, twins
 from twinledger.mirror.reading.answers import Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
@@ -23,6 +23,7 @@ from twinledger.mirror.reading.view import View
 DOTS_MAX: Final = 1_000
 LINES_MAX: Final = 2_000
 """The most twins that are drawn as lines, and the most plain relationships."""
+_ENDS: Final = 2
 _NEIGHBOURS_MAX: Final = 10_000
 _CANDIDATES_MAX: Final = 30
 _EXAMPLES: Final = 100
@@ -106,7 +107,7 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     models = search.models(list(search.depths))
     chosen = set(ids)
     links = sorted({(s, t) for s, _, t in search.edges if s != t and {s, t} <= chosen})
-    lines = _lines(search.edges, chosen, models) if dots else {}
+    lines = _lines(search, chosen, models) if dots else {}
     cut = cut or search.cut is not None or max(len(lines), len(links)) > LINES_MAX
     lines = dict(sorted(lines.items())[:LINES_MAX])
     dots = {twin: dots[twin] for twin in ids} if dots else layout.radial(ids, links)
@@ -140,28 +141,27 @@ def _placed(
     return best
 
 
-def _lines(
-    edges: Iterable[Edge], dots: Collection[str], models: Mapping[str, str]
-) -> dict[str, Link]:
+def _lines(search: Search, dots: Collection[str], models: Mapping[str, str]) -> dict[str, Link]:
     """Returns the twins that are related to exactly two dots.
 
     A gateway that happens to read two sensors does not lie between them. So unless one relationship
-    arrives and the other leaves, no twin of the same model may be related to more than two.
+    arrives and the other leaves, no twin of the same model may have more than two like them.
     """
     before, after = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
-    for source, _, target in edges:
+    for source, _, target in search.edges:
         if source not in dots:
             after[source].add(target)
         elif target not in dots:
             before[target].add(source)
     ends = {twin: sorted(before[twin] | after[twin]) for twin in {*before, *after}}
-    hubs = {models[twin] for twin, each in ends.items() if each[2:]}
+    one_sided = {twin for twin in ends if not (before[twin] and after[twin])}
+    own = Counter(edge[:2] for edge in search.leaving(sorted(one_sided), Direction.DOWN))
+    hubs = {models[twin] for (twin, _), count in own.items() if count > _ENDS}
+    hubs |= {models[twin] for twin in one_sided if len(ends[twin]) > _ENDS}
     return {
         twin: (each[0], each[1])
         for twin, each in ends.items()
-        if each[1:]
-        and not each[2:]
-        and ((before[twin] and after[twin]) or models[twin] not in hubs)
+        if len(each) == _ENDS and not (twin in one_sided and models[twin] in hubs)
     }
 
 

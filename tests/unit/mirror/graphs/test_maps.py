@@ -47,7 +47,7 @@ def town(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
             "two>b",
             "three>a",
             "three>b",
-            "three>c",
+            "three>ab",
         ]
         mirrored.run(*(op.relate(s, "to", t) for s, t in (pair.split(">") for pair in pairs)))
         loads = {"a": (1.0, 38.0), "b": (12.0, 7.0), "c": (3.0, 950.0)}

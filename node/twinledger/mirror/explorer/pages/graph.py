@@ -124,20 +124,26 @@ async def _invite(visit: Visit) -> None:
 
 def _draw(visit: Visit, answer: tuple[Graph, str, list[str]]) -> None:
     graph, picture, notes = answer
-    with frame.columns() as (wide, narrow):
-        with wide, elements.card(classes="stack close"):
-            Tag("h2", "name", graph.title)
+    has_list = graph.parts[1:] or (graph.question is Question.CYCLES and graph.paths)
+    with elements.line(classes="columns" if has_list else ""):
+        with elements.card(classes="stack close"):
+            with elements.line(classes="apart"):
+                Tag("h2", "name", graph.title)
+                with elements.line(classes="beside"):
+                    elements.note("Save as")
+                    for form, label in _FILES.items():
+                        elements.button(label, partial(_save, visit, graph, form))
             Tag("p", text=_sentence(graph, visit.parameter("target")), role="status")
+            _models(graph)
             if notes:
                 elements.note(" ".join(notes))
             if graph.relationships:
                 # The one piece of markup in the explorer: `formats` writes it with a serialiser.
                 ui.html(picture, sanitize=False).classes("graph-picture")
-        with narrow:
-            _details(visit, graph)
-            with elements.card("Save the answer"), elements.line(classes="beside"):
-                for form, label in _FILES.items():
-                    elements.button(label, partial(_save, visit, graph, form))
+        if has_list and graph.parts:
+            _parts_list(graph, visit.parameter("at"))
+        elif has_list:
+            _cycles(graph)
 
 
 async def _save(visit: Visit, graph: Graph, form: Format) -> None:
@@ -160,7 +166,7 @@ def _sentence(graph: Graph, target_id: str) -> str:
         Question.IMPACT: f"{twins} lose{ending} {'their' if number > 1 else 'its'} supply."
         " Twins downstream that can be supplied another way do not count.",
         Question.PATH: f"It reaches {target_id} in {steps}." if graph.paths else none,
-        Question.CYCLES: f"{words.count(len(graph.twins), 'twin')} can be reached from themselves."
+        Question.CYCLES: f"Cycles pass through {words.count(len(graph.twins), 'twin')}."
         if graph.paths
         else none,
         Question.PARTS: f"It has {words.count(number, 'part')}, each counted once.",
@@ -170,21 +176,22 @@ def _sentence(graph: Graph, target_id: str) -> str:
     return sentence + (f" Followed: {', '.join(graph.names)}." if graph.names else "")
 
 
-def _details(visit: Visit, graph: Graph) -> None:
-    if graph.question is Question.CYCLES and graph.paths:
-        with elements.card("Shortest cycles"):
-            for cycle in graph.paths[:_CYCLES_MAX]:
-                route = " → ".join(cycle[:_LISTED_MAX]) + (" → …" if cycle[_LISTED_MAX:] else "")
-                elements.line(route, "entry")
-    if graph.parts[1:]:
-        _parts_list(graph, visit.parameter("at"))
-    if graph.others:
-        with elements.card("Twins by model"):
-            counts = list(graph.models.items())
-            for model, count in counts[:_MODELS_MAX]:
-                elements.facts({words.model(model): f"{count:,}"})
-            if others := sum(count for _, count in counts[_MODELS_MAX:]):
-                elements.facts({"Others": f"{others:,}"})
+def _models(graph: Graph) -> None:
+    counts = list(graph.models.items())
+    with elements.line(classes="region beside"):
+        for model, count in counts[:_MODELS_MAX]:
+            elements.badge(f"{words.model(model)}: {count:,}")
+        if others := sum(count for _, count in counts[_MODELS_MAX:]):
+            elements.badge(f"others: {others:,}")
+
+
+def _cycles(graph: Graph) -> None:
+    with elements.card("Shortest cycles"):
+        for cycle in graph.paths[:_CYCLES_MAX]:
+            route = " → ".join(cycle[:_LISTED_MAX]) + (" → …" if cycle[_LISTED_MAX:] else "")
+            elements.line(route, "entry")
+        if graph.paths[_CYCLES_MAX:]:
+            elements.note("The JSON file has more.")
 
 
 def _parts_list(graph: Graph, at: str) -> None:

@@ -26,17 +26,17 @@ async def show(visit: Visit) -> None:
     """Fills the page."""
     heading, search = frame.heading("Map"), visit.parameter("q")
     plan = await visit.ask(maps.draw, filters.parse_search(search))
-    with heading.actions.classes("map-choices"), elements.form("/map", "field", role="search"):
-        elements.field("Only twins like", "q", search, "search", placeholder="name, or owner=…")
     if not plan.dots:
         with elements.card():
             if search:
                 elements.empty("No twin matches.", "Empty the filter to see them all.")
             else:
                 elements.empty("There are no twins that you may see.", "They will appear here.")
+        if search:
+            _filter(visit)
         return
     page = _MapPage(visit, plan)
-    await page.choose_quantities(heading.actions)
+    await page.choose_quantities(heading.actions.classes("map-choices"))
     await page.card.choose(visit.parameter("twin"))
     await page.paint()
 
@@ -47,6 +47,11 @@ class _MapPage:
     def __init__(self, visit: Visit, plan: Map) -> None:
         self._visit, self._plan = visit, plan
         self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
+        if plan.cut:
+            elements.alarm(
+                f"This map shows only {words.count(len(plan.twin_ids), 'twin')}. There are more.",
+                "Narrow it down under “Only these twins” to see the others.",
+            )
         with frame.columns() as (wide, narrow):
             with wide, elements.card(classes="map-card"):
                 self._canvas = MapCanvas(plan, self._ready, self._choose)
@@ -56,7 +61,9 @@ class _MapPage:
                 self.card = _TwinCard(visit, plan, self._slider, self._scales)
                 with elements.card():
                     self._legend = Region("the values", self._read, self._draw_legend)
-                elements.note(" ".join(_remarks(plan)))
+                with elements.card(classes="stack close"):
+                    _filter(visit)
+                    elements.note(" ".join(_remarks(plan)))
         visit.follow(self._keep_up)
 
     async def choose_quantities(self, box: Tag) -> None:
@@ -147,6 +154,12 @@ class _MapPage:
                 elements.text(f" {words.value(numbers[twin_id], quantity.unit)}")
 
 
+def _filter(visit: Visit) -> None:
+    with elements.form("/map", role="search"):
+        example = "part of a name, or owner=…"
+        elements.field("Only these twins", "q", visit.parameter("q"), "search", placeholder=example)
+
+
 def _title(quantity: Quantity, among: Sequence[Quantity]) -> str:
     """Returns `Pressure, m`; with the section if another quantity has the same path."""
     name = quantity.label or quantity.path
@@ -180,8 +193,9 @@ def _shape_legend(plan: Map, reading: Reading, colour: Scale | None) -> None:
         shape: ", ".join(map(words.model, map_canvas.rare_models(plan, ids)))
         for shape, ids in (("large", plan.dots), ("square", plan.lines))
     }
-    if colour and plan.dots.keys() - reading.colour.keys():
-        entries["hollow"] = f"white: no {colour.quantity.path}"
+    blank = {plan.models[twin] for twin in plan.dots.keys() - reading.colour.keys()}
+    if colour and blank.difference(map_canvas.rare_models(plan, plan.dots)):
+        entries["hollow"] = f"no {colour.quantity.path}"
     if not plan.quantities:
         elements.note("These twins have no numbers by which to colour them.")
     with elements.line(classes="legend-shapes note"):
@@ -200,10 +214,8 @@ def _remarks(plan: Map) -> list[str]:
         ]
     else:
         paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
-        remarks = [f"{drawn}, as related now, placed by {phrases.listing(paths)}."]
-    if plan.cut:
-        remarks.append("There are more than a map can hold: use the filter to see the others.")
-    elif plan.unplaced:
+        remarks = [f"{drawn}, placed by {phrases.listing(paths)}."]
+    if plan.unplaced and not plan.cut:
         remarks.append(f"Not drawn, for lack of a position: {words.count(plan.unplaced, 'twin')}.")
     return remarks
 
