@@ -81,7 +81,7 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
         rows[layer][each] = 1 if each in layers else _LANE
     width = max((sum(row.values()) for row in rows.values()), default=1)
     width = max(width, min(width + 1, _ROOMY))
-    along = {each: width / 2 for each in layer_of}
+    along = dict.fromkeys(layer_of, width / 2)
     for sweep in range(_SWEEPS):
         sign = -1 if sweep % 2 else 1
         for layer in sorted(rows, reverse=sign < 0):

@@ -1,0 +1,68 @@
+"""The route for questions about relationships."""
+
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Path, Query, Response
+
+from twinledger.mirror.api.answering import attachment, describe
+from twinledger.mirror.api.asking import Asker, At, Time, time_of
+from twinledger.mirror.graphs import formats, questions
+from twinledger.mirror.graphs.answers import (
+    NAMES_MAX,
+    STEPS_MAX,
+    TWINS_DEFAULT,
+    TWINS_MAX,
+    Graph,
+    Question,
+    Scope,
+)
+from twinledger.mirror.graphs.formats import Format
+from twinledger.mirror.reading.view import View
+
+router: Final = APIRouter(tags=["Graph"])
+
+_MEDIA: Final = (Format.GRAPHML.media_type, Format.SVG.media_type)
+_QUESTIONS: Final = (
+    "`downstream`, `upstream` or `around` a twin; its `impact`, the twins that lose their supply if"
+    " it fails; the shortest `path` to `target`; `cycles`; its `parts`; or the whole `network`."
+)
+
+
+@router.get("/graph/{question}", **describe(Graph, media=_MEDIA))
+async def ask_graph(
+    asker: Asker,
+    question: Annotated[Question, Path(description=_QUESTIONS)],
+    twin: Annotated[
+        str | None,
+        Query(description="The twin. `network` and `cycles` need none.", examples=["pump-7"]),
+    ] = None,
+    target: Annotated[str | None, Query(description="The twin at which a path ends.")] = None,
+    name: Annotated[
+        list[str] | None,
+        Query(max_length=NAMES_MAX, description="Follow only relationships of this name."),
+    ] = None,
+    steps: Annotated[
+        int, Query(ge=1, le=STEPS_MAX, description="The most relationships in a row.")
+    ] = STEPS_MAX,
+    limit: Annotated[int, Query(ge=1, le=TWINS_MAX, description="The most twins.")] = TWINS_DEFAULT,
+    backwards: Annotated[
+        bool,
+        Query(
+            description="A path may also follow relationships backwards. In a parts list they point"
+            " from the part to the whole."
+        ),
+    ] = False,
+    form: Annotated[Format, Query(alias="format", description="The form.")] = Format.JSON,
+    at: At = None,
+    time: Time = None,
+) -> Response:
+    """Returns twins and the relationships between them. `cut` says if a limit ended the search."""
+    scope = Scope(tuple(name or ()), steps, limit, time_of("time", time))
+
+    def written(view: View) -> tuple[str, bytes]:
+        graph = questions.answer(view, question, twin, scope, target_id=target, backwards=backwards)
+        return graph.file_stem, formats.written(graph, form)
+
+    stem, content = await asker.ask(written, at=at)
+    headers = attachment(stem, form) if form is Format.GRAPHML else None
+    return Response(content, headers=headers, media_type=form.media_type)
