@@ -33,6 +33,7 @@ GUIDES = [
         "cli.md",
         "commands.md",
         "demos.md",
+        "graphs.md",
         "models.md",
         "proofs.md",
         "rest.md",

@@ -10,6 +10,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Any
 
+import networkx as nx
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -30,6 +31,8 @@ from twinledger.client import operations as op
 PAGES = {
     "/twins?q=hostile": "1 twin",
     "/twins/hostile?chart=reported/huge": MARKUP,
+    "/map?q=hostile&twin=hostile&colour=reported/huge": MARKUP,
+    "/graph?twin=hostile&question=parts": "It has 1 part",
     "/blocks": "Block 1",
     "/blocks/{hostile_height}": "admin of utility",
     "/transactions/{transaction_id}": "onerror=hit()",
@@ -228,3 +231,44 @@ def aside(function, *arguments):
     """Calls a function that runs an event loop in another thread, as Playwright has this one's."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(function, *arguments).result()
+
+
+def test_the_maps_colours_follow_the_slider_and_a_chosen_value_is_proven(site, page):
+    site.open(page, f"/map?at={site.depot.yesterday_us}")
+    dot = page.locator("circle[data-twin=charger-2]")
+    legend = card(page, "Power, kW")
+    expect(legend).to_contain_text("charger-2 49 kW")
+    expect(dot).to_have_attribute("style", re.compile("fill"))
+    before = dot.get_attribute("style")
+    page.get_by_role("application").press("ArrowUp")
+    page.get_by_role("application").press("ArrowDown")
+    expect(card(page, "charger-1")).to_contain_text("reported by meter of utility")
+
+    page.get_by_role("slider").press("End")
+    expect(dot).not_to_have_attribute("style", before)
+    expect(page.locator(".figure")).to_have_text("11 kW")
+    dot.click()
+    expect(page.locator(".figure")).to_have_text("51 kW")
+    expect(page).to_have_url(re.compile(r"/map\?twin=charger-2$"))
+    page.get_by_role("button", name="Verify").click()
+    expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
+    page.keyboard.press("Escape")
+
+    page.get_by_label("Colour").select_option("none")
+    expect(dot).to_have_class("plain")
+    page.get_by_role("button", name="Play").click()
+    expect(page).to_have_url(re.compile("at="))
+
+
+def test_the_graph_answers_now_and_earlier_and_saves_its_answer(site, page):
+    site.open(page, "/graph?twin=van-1&question=upstream")
+    picture = page.get_by_role("group", name="Upstream of van-1")
+    expect(page.locator("main p")).to_have_text("2 twins lie upstream, within 1 step.")
+    expect(picture.locator("a[href='/twins/hostile'] title")).to_have_text(f"hostile ({MARKUP})")
+    with page.expect_download() as download:
+        page.get_by_role("button", name="GraphML").click()
+    assert set(nx.read_graphml(download.value.path())) == {"van-1", "charger-1", "hostile"}
+    answer = page.request.get(f"{site.mirror.url}/api/v1/graph/path?twin=hostile&target=van-1")
+    assert answer.json()["paths"] == [["hostile", "van-1"]]
+    page.get_by_role("slider").press("Home")
+    expect(page.locator("main p")).to_have_text("No twin lies upstream.")

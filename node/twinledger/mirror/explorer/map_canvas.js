@@ -84,7 +84,7 @@ export default {
     paint(colours, widths, labels, moved) {
       Object.assign(this, { colours, widths, labels, moved: moved && Object.freeze(moved) });
     },
-    mark(n) {
+    encircle(n) {
       this.chosen = n;
       const centre = this.centres[n];
       if (centre?.some((part, axis) => part < 0 || part > this.size[axis])) {
@@ -93,7 +93,7 @@ export default {
     },
     choose(n) {
       if (n < 0) return;
-      this.mark(n);
+      this.encircle(n);
       this.$emit("choose", n);
     },
     segment([a, b]) {

@@ -69,7 +69,7 @@ class MapCanvas(Element, component="map_canvas.js"):
         on_ready: Callable[[], Awaitable[object]],
         on_choice: Callable[[str], Awaitable[object]],
     ) -> None:
-        """Adds it. Whatever is painted or marked before `on_ready` is called may be lost."""
+        """Adds it. Whatever is painted or encircled before `on_ready` is called may be lost."""
         super().__init__()
         self._plan, self._ids, self._on_choice = plan, plan.twin_ids, on_choice
         self._numbers = numbers = {twin: number for number, twin in enumerate(self._ids)}
@@ -117,9 +117,9 @@ class MapCanvas(Element, component="map_canvas.js"):
             None if reading.positions is None else self._projected(reading.positions),
         )
 
-    def mark(self, twin_id: str) -> None:
+    def encircle(self, twin_id: str) -> None:
         """Draws the ring around a twin, or around none if that one is not on the map."""
-        self.run_method("mark", self._numbers.get(twin_id, -1))
+        self.run_method("encircle", self._numbers.get(twin_id, -1))
 
     def _projected(self, positions: Mapping[str, Point]) -> list[Point | None]:
         """Returns each dot's position around (0, 0) in a picture of size 1, with y downwards."""

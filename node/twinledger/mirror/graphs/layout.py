@@ -91,7 +91,9 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
                 wishes[each] = fmean(behind or [along[each]])
             along.update(_spread(wishes, rows[layer], width))
     left, top = min(along.values(), default=0), min(rows, default=0)
-    points = {each: (along[each] - left, layer - top) for each, layer in layer_of.items()}
+    points: dict[str, Point] = {
+        each: (along[each] - left, layer - top) for each, layer in layer_of.items()
+    }
     routes = {link: [points[each] for each in path] for link, path in paths.items()}
     return Layered({twin: points[twin] for twin in layers}, routes)
 

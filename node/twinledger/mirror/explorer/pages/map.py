@@ -92,7 +92,7 @@ class _MapPage:
         await self.card.keep_up()
 
     async def _ready(self) -> None:
-        self._canvas.mark(self._visit.parameter("twin"))
+        self._canvas.encircle(self._visit.parameter("twin"))
         await self._legend.reload()
 
     async def _choose(self, twin_id: str) -> None:
@@ -100,7 +100,7 @@ class _MapPage:
         await self.card.choose(twin_id)
 
     async def _point_out(self, twin_id: str) -> None:
-        self._canvas.mark(twin_id)
+        self._canvas.encircle(twin_id)
         await self._choose(twin_id)
 
     async def _change(self, role: str, key: str) -> None:
