@@ -138,7 +138,8 @@ class _Search:
         if narrowest is None:
             return self._by_walking(after, limit)
         # PostgreSQL would test all candidates before it sorts them, so they come in batches.
-        twin, candidate = alias(schema.twins, "tested"), narrowest.subquery().c.twin_id
+        # As an expression, the id does not tempt a database to walk a primary key for its order.
+        twin, candidate = alias(schema.twins, "tested"), narrowest.subquery().c.twin_id + ""
         query = select(twin.c.twin_id).where(*self._tests(twin.c.twin_id))
         query = query.where(self.selection.includes(twin.c.twin_id))
         result, size = list[str](), limit
