@@ -37,6 +37,7 @@ from twinledger.mirror.reading import (
 )
 from twinledger.mirror.reading.answers import Quantity, Span, ValueChange
 from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading.sql import sorting
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.totals import HOUR_US
@@ -279,3 +280,19 @@ def test_a_mirror_without_the_old_bodies_answers_from_the_state_and_says_what_it
         "telemetry/flow": (2.5, None),
     }
     assert ranked.sum == 8
+
+
+@pytest.mark.parametrize("few", [1, 1_000], ids=["by walking", "by index"])
+def test_a_twin_whose_value_is_hidden_is_sorted_by_its_series_or_else_last(
+    mirrored: Mirrored, few: int, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(sorting, "FEW_TO_SORT", few)
+    hiding = operations.rule("everyone", [Permission.READ], path="reported", effect=Effect.REVOKE)
+    mirrored.run(
+        operations.admit_identity(GATEWAY, signer(GATEWAY).key.public_key, Role.DEVICE),
+        *(operations.create_twin(name, set={"pay": pay}) for pay, name in enumerate("abcd")),
+        *(operations.put_rule(name, hiding) for name in "ab"),
+        *(operations.record(name, {"pay": [(START_US, 2.5)]}) for name in "bd"),
+    )
+    with viewed(mirrored.database, GATEWAY) as view:
+        assert [twin.id for twin in walk(twins.page, view, sort="pay", limit=2)] == [*"cbda"]
