@@ -18,7 +18,6 @@ from starlette.responses import HTMLResponse, PlainTextResponse, RedirectRespons
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.web import errors
 from twinledger.mirror.web.admission import Admission, cookie_name
-from twinledger.mirror.web.headers import PLAIN_POLICY
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import browser_mark
 from twinledger.mirror.web.sessions import key_of
@@ -90,9 +89,9 @@ def _safe(target: str) -> str:
 
 
 def _form(target: str, name: str = "", error: LedgerError | None = None) -> Response:
-    status, headers, problem = HTTPStatus.OK, {"Content-Security-Policy": PLAIN_POLICY}, ""
+    status, headers, problem = HTTPStatus.OK, {}, ""
     if error is not None:
-        status, headers = errors.status_of(error), headers | errors.retry_header(error)
+        status, headers = errors.status_of(error), errors.retry_header(error)
         message, next_step = html.escape(error.message), html.escape(error.next_step)
         problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'
     page = _PAGE.substitute(

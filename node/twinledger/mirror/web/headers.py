@@ -6,8 +6,10 @@ from starlette.datastructures import MutableHeaders
 from starlette.requests import HTTPConnection
 from starlette.types import Message
 
+from twinledger.mirror.web.pages import is_page
+
 _NOTHING: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
-PLAIN_POLICY: Final = f"{_NOTHING}; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
+_PLAIN_POLICY: Final = f"{_NOTHING}; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
 """For everything but the explorer's pages: no script runs, and nothing is loaded."""
 _EXPLORER_POLICY: Final = (
     # NiceGUI starts from inline scripts without a nonce, and Vue compiles its templates.
@@ -25,7 +27,7 @@ _ALWAYS: Final = {
 
 
 def secure(start: Message, request: HTTPConnection) -> None:
-    """Adds the headers to the start of an answer. A route may set its own policy and caching."""
+    """Adds the headers to the start of an answer. A route may set its own caching."""
     start["headers"] = [
         (name, value)
         for name, value in start.get("headers", ())
@@ -37,5 +39,6 @@ def secure(start: Message, request: HTTPConnection) -> None:
     if "www-authenticate" in headers and "sec-fetch-site" in request.headers:
         # At Basic a browser opens a dialog, and keeps the password where no logout reaches it.
         headers["WWW-Authenticate"] = "Bearer"
-    is_page = headers.get("content-type", "").startswith("text/html")
-    headers.setdefault("Content-Security-Policy", _EXPLORER_POLICY if is_page else PLAIN_POLICY)
+    headers["Content-Security-Policy"] = (
+        _EXPLORER_POLICY if is_page(request.scope) else _PLAIN_POLICY
+    )

@@ -43,12 +43,17 @@ def guard_messages() -> None:
         logger.handlers.clear()  # they print a visitor's text as it is, past the program's own log
 
 
+def is_page(scope: Scope) -> bool:
+    """Returns whether NiceGUI has made a page for a request."""
+    return "nicegui_page_path" in scope
+
+
 def drop_surplus(scope: Scope, visitor: Visitor) -> None:
     """After a request that made a page, deletes its account's pages beyond the limit.
 
     The oldest go first, and those that no browser has open before any other.
     """
-    if "nicegui_page_path" not in scope:
+    if not is_page(scope):
         return
     owned = [(page, _owner(page)) for page in Client.instances.values()]
     pages = [page for page, owner in owned if owner and owner.account == visitor.account]

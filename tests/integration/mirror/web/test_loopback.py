@@ -96,7 +96,7 @@ def test_a_websocket_opens_only_from_the_mirrors_own_pages(served):
 
 def test_answers_cannot_be_framed_sniffed_stored_or_shared(served):
     own = {"Origin": served.url}
-    for path in (WHO, "/api/none", "/no-such-page", "/healthz", POLLING):
+    for path in (WHO, "/api/none", "/api/v1", "/no-such-page", "/healthz", POLLING):
         headers = served.get(path, headers=own).headers
         assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
         assert ("script-src" in headers["Content-Security-Policy"]) == (path == "/no-such-page")
