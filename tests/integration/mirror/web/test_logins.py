@@ -15,7 +15,7 @@ from nicegui import Client
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 
 from tests.integration.commands import answer, refusal
-from tests.integration.mirror.web.served import PASSWORD, Served, serving, wait_until
+from tests.integration.mirror.web.served import DEADLINE_S, PASSWORD, Served, serving, wait_until
 from tests.integration.mirror.web.sockets import (
     POLLING,
     call,
@@ -24,12 +24,21 @@ from tests.integration.mirror.web.sockets import (
     read_until,
     socket_of,
 )
-from tests.unit.execution.chain import signer
+from tests.unit.execution.chain import MAKER, signer
 from twinledger.cli.root import root
-from twinledger.client.operations import revoke_identity, rotate_key
+from twinledger.client.operations import (
+    admit_identity,
+    create_twin,
+    record,
+    relate,
+    revoke_identity,
+    rotate_key,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import make_token
+from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.explorer import frame
 from twinledger.mirror.web import connections, guard, logins, pages
 from twinledger.mirror.web.limits import Allowance
 
@@ -64,7 +73,7 @@ def bearer(served: Served, name: str, **changes) -> dict[str, str]:
 
 
 def paths_of(routes, prefix: str = "") -> set[str]:
-    """Returns an address for each route, also in included routers and mounted applications."""
+    """Returns the path of each route, also in included routers and mounted applications."""
     paths = set()
     for route in routes:
         if hasattr(route, "original_router"):
@@ -72,7 +81,7 @@ def paths_of(routes, prefix: str = "") -> set[str]:
         elif hasattr(route, "routes"):
             paths |= {f"{prefix}{route.path}/x"} | paths_of(route.routes, prefix + route.path)
         else:
-            paths.add(re.sub(r"\{[^}]*\}", "1", prefix + route.path))
+            paths.add(prefix + route.path)
     return paths
 
 
@@ -99,6 +108,61 @@ def test_no_route_answers_without_a_login(served):
             assert stranger.request(method, served.url + "/login").status_code == 401
     with pytest.raises(InvalidStatus, match="403"), socket_of(served, {}):
         pass
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        "",
+        *(
+            pytest.param(each, marks=pytest.mark.full)
+            for each in (
+                "format=csv",
+                "format=graphml",
+                "at=HEIGHT",
+                "time=2027-01-01T00:00Z",
+                "at=2027-01-01T00:00Z",
+                "every=1h",
+                "after=0",
+            )
+        ),
+    ],
+)
+def test_no_route_discloses_a_twin_to_a_login_of_another_member(served, more, monkeypatch):
+    monkeypatch.setattr(frame, "_PATIENCE_S", DEADLINE_S)  # or content may come by the socket
+    mirrored, number = served.mirrored, len(served.mirrored.blocks)
+    twin, outsider = f"pump-{number}", f"maker/outsider-{number}"
+    mirrored.run(
+        admit_identity(outsider, signer(outsider).key.public_key, Role.OPERATOR), by=[MAKER]
+    )
+    logins.add(served.logins, "outsider", outsider, PASSWORD, replace=True)
+    written = mirrored.run(
+        create_twin(twin, model="canary", set={"note": "canary"}),
+        create_twin(f"canary-{number}"),
+        relate(twin, "feeds", f"canary-{number}"),
+        record(twin, {"flow": [(mirrored.chain.now_us, 424.25)]}),
+    )
+    mirrored.append()
+    parts = {"twin": twin, "path": "telemetry/flow", "series": "flow", "height": str(number + 1)}
+    parts |= {"transaction": written.transaction_id.hex(), "question": "downstream"}
+    disclosing: dict[str, set[str]] = {"first": set(), "outsider": set()}
+    with served.program() as program:
+        for path in paths_of(served.app.routes):
+            if path.startswith(("/_nicegui", "/api/probe")):
+                continue
+            filled = re.sub(r"\{(\w+)[^}]*\}", lambda part: parts.get(part[1], "1"), path)
+            query = more.replace("HEIGHT", parts["height"])
+            query += f"&twin={twin}" if re.search("graph|map", path) else ""
+            for name, paths in disclosing.items():
+                url, login = f"{served.url}{filled}?{query}", (name, PASSWORD)
+                with program.get(url, auth=login, stream=True) as answered:
+                    assert answered.status_code != 500, path
+                    is_endless = "event-stream" in answered.headers.get("Content-Type", "")
+                    content = next(answered.iter_content(None)) if is_endless else answered.content
+                if re.search(rb"canary|424\.25", content):
+                    paths.add(path)
+    assert disclosing["first"]
+    assert not disclosing["outsider"]
 
 
 # Programs.
