@@ -9,7 +9,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from google.protobuf.message import DecodeError
-from sqlalchemy import Connection, Row, Select, Table
+from sqlalchemy import Connection, Executable, Table
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
@@ -113,7 +113,7 @@ class Findings:
             self._scratch.execute("DELETE FROM rows")
 
 
-def streamed(connection: Connection, query: Select[Any]) -> Iterator[list[Row[Any]]]:
+def streamed(connection: Connection, query: Executable) -> Iterator[list[Any]]:
     """Yields the rows of a query, a few at a time."""
     with connection.execute(query, execution_options={"yield_per": _STREAMED_ROWS}) as result:
         yield from map(list, result.partitions())

@@ -22,7 +22,7 @@ def examples(section, language):
 
 def columns(section):
     """Returns the names in the first column of a section's table, each with whether it is bold."""
-    names = []
+    names: list[tuple[str, bool]] = []
     for cell in re.findall(r"^\| (.*?) \|", SECTIONS[section], re.MULTILINE):
         for name, shared in re.findall(r"`(\w+)`|\[(an? \w+)\]", cell):
             names += columns(shared.capitalize()) if shared else [(name, cell.startswith("**"))]
@@ -71,6 +71,6 @@ def test_the_program_for_pandas_runs_beside_the_writer(tmp_path, monkeypatch, ca
     monkeypatch.chdir(tmp_path)
     with opened("mirror/mirror.sqlite") as (_, writer):
         writer.append(story().blocks[:3])
-        program: dict[str, object] = {}
-        exec(*examples("Tools", "python"), program)
+        (program,) = examples("Tools", "python")
+        exec(program, {})
     assert "pump    2.0" in capsys.readouterr().out

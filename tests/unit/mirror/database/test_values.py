@@ -25,7 +25,9 @@ SQL = "'); DROP TABLE twins; -- %s ? <script>"
 VALUES: list[CanonicalValue] = [
     *("a\0b", SQL, "", "\U0001f6b0\n\t\\N", None, True, b"\0\xff"),
     *(2**53 + 1, INT_MAX, INT_MIN, -0.0, 0.0, 5.0, 5e-324, -1e280, 0.1 + 0.2),
-    *(Timestamp(INT_MAX), Timestamp(INT_MIN), [1, "\0"], {"$bytes": "\0", "\0": []}),
+    *(Timestamp(INT_MAX), Timestamp(INT_MIN)),
+    [1, "\0"],
+    {"$bytes": "\0", "\0": []},
 ]
 
 
