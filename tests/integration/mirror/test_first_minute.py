@@ -1,0 +1,67 @@
+"""A devnet comes with a mirror, and the demonstration ends in the explorer."""
+
+import json
+import shutil
+import time
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+
+from tests.integration.mirror.screenshot import demonstration, photograph
+from tests.user import WITHIN_S, User
+from twinledger.devnet.control import take_down
+from twinledger.devnet.mirror import MirrorProcess
+
+
+def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_deleted(
+    tmp_path: Path,
+) -> None:
+    folder, user = tmp_path / "D", User(TWINLEDGER_DEVNET_MIRROR="")
+    mirror = MirrorProcess(folder)
+    try:
+        printed = user.type("devnet", "up", "--nodes", "1", "--dir", folder, "--detach")
+        url = mirror.wait(WITHIN_S, caught_up=True)
+        assert f"Explorer: {url}\n" in printed
+        with urlopen(f"{url}/api/v1/members", timeout=WITHIN_S) as answer:
+            assert b"utility" in answer.read()
+        status = user.attempt("devnet", "status", "--dir", folder, "--json").stdout
+        assert json.loads(status)["mirror"] == url
+        shutil.rmtree(folder)
+    finally:
+        report = take_down(folder)
+    assert (sorted(report.stopped), report.killed) == (["mirror", "utility-1"], ())
+    assert mirror.find() is None
+
+
+def test_a_mirror_that_cannot_start_leaves_the_nodes_running(tmp_path: Path) -> None:
+    folder, user = tmp_path / "D", User()
+    try:
+        up = ("devnet", "up", "--nodes", "1", "--dir", folder, "--detach")
+        assert "Explorer" not in user.type(*up, "--no-mirror")
+        (folder / "mirror").mkdir()
+        (folder / "mirror" / "address").write_text("nowhere")
+        assert "there is no explorer: the mirror stopped" in user.type(*up, "--mirror")
+    finally:
+        report = take_down(folder)
+    assert report.stopped == ("utility-1",)
+
+
+@pytest.mark.full
+def test_on_a_terminal_the_demonstration_opens_the_map_and_runs_until_interrupted(
+    tmp_path: Path,
+) -> None:
+    opened, browser = tmp_path / "opened", tmp_path / "browser"
+    browser.write_text(f'#!/bin/sh\necho "$1" >{opened}.new && mv {opened}.new {opened}\n')
+    browser.chmod(0o755)
+    folder = tmp_path / "D"
+    with demonstration("--steps", "4", "--dir", str(folder), browser=str(browser)) as url:
+        with urlopen(f"{url}/api/v1/twins/tank-1", timeout=WITHIN_S) as answer:
+            assert b"level" in answer.read()
+        photograph(url, tmp_path / "map.png")
+        deadline = time.monotonic() + WITHIN_S
+        while not opened.exists():
+            assert time.monotonic() < deadline, "no browser was opened"
+            time.sleep(0.1)
+        assert opened.read_text() == f"{url}/map\n"
+    assert take_down(folder).stopped == ()
