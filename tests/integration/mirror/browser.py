@@ -22,6 +22,8 @@ _OFFLINE = [
     "--disable-gpu",
     "--disable-sync",
     "--no-pings",
+    "--disable-features=BackForwardCache,RenderDocument,SpareRendererForSitePerProcess",
+    "--process-per-site",  # with the line above: one renderer, which keeps compiled scripts
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 ]
 
@@ -91,7 +93,7 @@ def scrolls_sideways(page: Page) -> bool:
 @pytest.fixture(scope="module")
 def chromium() -> Iterator[Browser]:
     with launched() as browser:
-        browser.new_context(viewport=LAPTOP, ignore_https_errors=True)
+        browser.new_context(viewport=LAPTOP, ignore_https_errors=True, reduced_motion="reduce")
         yield browser
 
 
