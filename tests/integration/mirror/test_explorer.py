@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import product
 from typing import Any
+from urllib.parse import quote
 
 import networkx as nx
 import pytest
@@ -27,6 +29,7 @@ from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
 from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
 from tests.user import User, until
 from twinledger.client import operations as op
+from twinledger.ledger.canonical import INT_MAX
 
 PAGES = {
     "/twins?q=hostile": "1 twin",
@@ -185,6 +188,7 @@ def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page)
     expect(page.get_by_role("heading", level=1)).to_have_text("newcomer")
 
 
+@pytest.mark.full
 def test_twins_are_filtered_sorted_and_exported(site, page):
     site.open(page, f"/twins?model={CHARGER}&sort=-telemetry/power")
     expect(page.locator("tbody a.name")).to_have_text(["charger-2", "charger-1"])
@@ -207,6 +211,23 @@ def test_a_login_sees_only_what_its_identity_may_read(site, page):
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_label("Password")).to_be_visible()
     del site.cookies["guest"]
+
+
+@pytest.mark.full
+def test_no_address_breaks_a_page(site, page):
+    site.open(page, f"/blocks/{site.depot.height}", "guest")
+    expect(page.get_by_role("main")).to_contain_text("Its transactions are not shown")
+    site.open(page, "/blocks")
+    forms = (
+        *("/search?q=@", "/blocks/@", "/blocks?after=@", "/proposals/@", "/transactions/@"),
+        *("/members?member=@", "/twins/@", "/twins/van-1?at=@", "/twins/hostile?chart=@&values=@"),
+        *("/twins?q=@", "/twins?model=@&owner=@", "/twins?sort=@", "/compare?of=@&by=@&q=@"),
+        *("/compare?period=custom&from=@", "/compare?period=custom&to=@"),
+    )
+    for form, text in product(forms, (MARKUP, "\0", str(INT_MAX), str(-INT_MAX), "9" * 18, "²")):
+        answer = page.request.get(site.mirror.url + form.replace("@", quote(text, safe="")))
+        assert answer.status < 500, (form, text)
+        assert "<img" not in answer.text(), (form, text)
 
 
 @pytest.mark.full

@@ -62,7 +62,7 @@ def _by(
 
 def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     """Returns the claim that a property or sample had a value, by its author."""
-    name, amount = words.key(value.key), words.value(value.value, value.unit)
+    name, amount = words.key(value.key), words.exact(value.value, value.unit)
     verb = "set" if value.key.startswith("desired/") else "reported"
     stressed = f"{twin_id}'s {name} as {amount}"
     authors = words.authors(value.origin.authors)
@@ -181,7 +181,7 @@ def of_reporter(visit: Visit, twin: RankedTwin) -> Claim:
         fetch = _by(visit, proving.prove_value, twin.id, twin.key, last.version, time_us=exact_us)
         remark = (
             f"So {words.authors(last.authors)} signed the period's last reading:"
-            f" {words.value(last.value, twin.unit)} for {words.moment(last.time_us)}."
+            f" {words.exact(last.value, twin.unit)} for {words.moment(last.time_us)}."
             " Each other reading has its own Verify in the twin's history."
         )
         return Checked((await fetch()).proof, remark)

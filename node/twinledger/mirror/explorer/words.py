@@ -41,6 +41,13 @@ def number(figure: float) -> str:
     return text.rstrip("0").rstrip(".") if "." in text else text
 
 
+def exact(content: CanonicalValue, unit: str = "") -> str:
+    """Returns a value like `value`, but a number with all digits that are not rounding errors."""
+    if not isinstance(content, float):
+        return value(content, unit)
+    return f"{content:,.15g}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
+
+
 def is_number(content: CanonicalValue) -> bool:
     """Returns whether a value can be drawn in a chart."""
     return type(content) in (int, float)

@@ -33,6 +33,11 @@ def test_a_value_is_rounded_and_has_its_unit(value, unit, text):
     assert words.value(value, unit).replace("\xa0", " ") == text
 
 
+def test_an_exact_number_keeps_its_digits_but_not_its_rounding_errors():
+    assert words.exact(48.137154, "degreeOfArc") == "48.137154\xa0°"
+    assert words.exact(1000.1 + 0.2) == "1,000.3"
+
+
 def test_every_unit_of_dtdl_has_a_symbol_unless_its_name_is_one():
     every = {unit for each in units_by_type(extended=True).values() for unit in each}
     unchanged = {unit for unit in every if units.symbol(unit) == unit}

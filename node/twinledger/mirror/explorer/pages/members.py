@@ -12,7 +12,8 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import Plan, Quorums
+from twinledger.consortium.governance.plan import Quorums
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
@@ -188,18 +189,24 @@ async def show_proposal(visit: Visit) -> None:
     if detail.obstacle:
         elements.alarm("As things stand it cannot pass.", detail.obstacle)
     with frame.columns() as (wide, narrow):
-        with wide, elements.card("Plan", "what changes if it passes" if detail.plan else ""):
-            if detail.plan:
-                _plan(detail.plan)
-            for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
-                if height:
-                    with elements.fact(f"{label} in"):
-                        elements.block_link(height)
-            if not proposal.decided_height:
-                elements.facts({"open until": words.moment(proposal.expires_at_us)})
-            elements.facts({"hash that a vote names": proposal.plan.hex()}, "hash")
+        with wide:
+            _plan(detail)
+            _course(proposal)
         with narrow:
             _votes(detail, agreed)
+
+
+def _course(proposal: Proposal) -> None:
+    with elements.card("In the ledger"):
+        for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
+            if height:
+                with elements.fact(f"{label} in"):
+                    elements.block_link(height)
+        if not proposal.decided_height:
+            elements.facts({"open until": words.moment(proposal.expires_at_us)})
+        with Tag("details"):
+            Tag("summary", text="The hash of the plan, which a vote names")
+            Tag("pre", text=proposal.plan.hex())
 
 
 def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
@@ -213,16 +220,23 @@ def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
         elements.facts({name: labels[votes.get(name)] for name in sorted(voters)})
 
 
-def _plan(plan: Plan) -> None:
-    before, after = _terms(plan.before), _terms(plan.after)
-    changed = [name for name in before | after if before.get(name) != after.get(name)]
-    if not changed:
-        return
-    with elements.table(("", "Now", "Afterwards")) as cell:
-        for name in changed:
-            cell().classes("quiet").write(name)
-            cell().write(before.get(name, "nobody"))
-            cell().classes("name").write(after.get(name, "nobody"))
+def _plan(detail: ProposalDetail) -> None:
+    with elements.card("Plan", "what changes if it passes" if detail.plan else ""):
+        if detail.plan is None:
+            elements.line(
+                "It has taken effect." if detail.status == "passed" else "It cannot pass."
+            )
+            return
+        before, after = _terms(detail.plan.before), _terms(detail.plan.after)
+        changed = [name for name in before | after if before.get(name) != after.get(name)]
+        if not changed:
+            elements.line("The members, their rules and their limits stay as they are.")
+            return
+        with elements.table(("", "Now", "Afterwards")) as cell:
+            for name in changed:
+                cell().classes("quiet").write(name)
+                cell().write(before.get(name, "nobody"))
+                cell().classes("name").write(after.get(name, "nobody"))
 
 
 def _terms(agreed: Consortium) -> dict[str, str]:

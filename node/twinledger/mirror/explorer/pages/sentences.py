@@ -80,11 +80,14 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
         case "update_twin" if entry.changes:
             for each in entry.changes:
                 name, unit = words.key(each.key), units.get(each.key, "")
-                old = f" {words.value(each.old)} to" if each.had_value else ""
+                write = (
+                    words.exact if words.value(each.old) == words.value(each.new) else words.value
+                )
+                old = f" {write(each.old)} to" if each.had_value else ""
                 if each.removed:
                     yield f"{name} ", "removed"
                 else:
-                    yield f"{name}{old} ", words.value(each.new, unit)
+                    yield f"{name}{old} ", write(each.new, unit)
         case "create_twin":
             yield "created as ", words.model(operation.create_twin.model)
         case "relate" | "unrelate":

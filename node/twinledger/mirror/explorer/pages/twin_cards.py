@@ -1,9 +1,12 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
+import json
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
@@ -16,6 +19,7 @@ from twinledger.twins.access_rules import Effect, Rule
 from twinledger.twins.commands import Command
 
 _VALUES_MAX: Final = 100
+_JSON_MAX: Final = 2_000
 _LINKS_MAX: Final = 10
 _NAMED_MAX: Final = 4
 _RULES_MAX: Final = 10
@@ -56,11 +60,26 @@ def values(visit: Visit, twin: TwinDetail, charted: Collection[str]) -> None:
                         chart.set(title="Show its chart")
                     else:
                         elements.text(words.key(value.key))
-                cell().classes("value").write(words.value(value.value, value.unit))
+                with cell():
+                    _content(value)
                 with cell():
                     _clocks(value)
                 with cell():
                     verifying.button(visit, claims.of_value(visit, twin.id, value))
+
+
+def _content(value: Value) -> None:
+    """Adds a value, and a click away the JSON of one that a line cannot hold."""
+    content = value.value
+    with elements.line():
+        elements.text(words.exact(content, value.unit), "value")
+        if isinstance(content, list | dict | bytes) or (
+            isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
+        ):
+            with Tag("details"):
+                Tag("summary", text="as JSON")
+                text = json.dumps(value_to_json(content), ensure_ascii=False)
+                Tag("pre", text=shortened(text, _JSON_MAX))
 
 
 def _clocks(value: Value) -> None:

@@ -96,6 +96,10 @@ class ValueChart:
 
     def _draw(self, answer: tuple[Chart, int | None]) -> None:
         chart, at_us = answer
+        if not chart.buckets:  # the stylesheet then hides the chart
+            advice = "" if self._length == "All" else "Choose a longer one, or move the slider."
+            elements.empty("Nothing to draw in this stretch of time.", advice)
+            return
         times_us = [each.from_us for each in chart.buckets]
         pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
         gap_us = _GAP * median(pauses_us) if pauses_us and self._series else None
@@ -119,8 +123,6 @@ class ValueChart:
 
 
 def _caption(chart: Chart) -> str:
-    if not chart.buckets:
-        return "No readings in this stretch of time. Choose a longer one."
     count = sum(each.count for each in chart.buckets)
     low, high = min(each.min for each in chart.buckets), max(each.max for each in chart.buckets)
     caption = (
