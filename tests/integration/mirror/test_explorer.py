@@ -6,7 +6,7 @@ import shlex
 import sqlite3
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from itertools import product
 from typing import Any
@@ -30,6 +30,7 @@ from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
 from tests.user import User, until
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.mirror.explorer import words
 
 PAGES = {
     "/twins?q=hostile": "1 twin",
@@ -70,7 +71,7 @@ def site(tmp_path_factory) -> Iterator[Site]:
     folder = tmp_path_factory.mktemp("explorer")
     depot.add_logins(folder / "mirror")
     (folder / "cwd").mkdir()
-    with devnet_in(folder / "D", 2) as net, pytest.MonkeyPatch.context() as patch:
+    with devnet_aside(folder / "D", 2) as net, pytest.MonkeyPatch.context() as patch:
         filled = aside(depot.fill, net.layout)
         patch.chdir(folder / "cwd")
         with MirrorRun(net.layout, folder / "mirror", "--require-login") as mirror:
@@ -114,7 +115,10 @@ def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
 def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     site, page, tmp_path, monkeypatch
 ):
-    site.open(page, "/compare")
+    midnight_us = site.depot.yesterday_us + words.DAY_US
+    pinned = f"?period=custom&from={site.depot.yesterday_us}&to={midnight_us}"
+    day_ends_soon = words.now_us() > midnight_us + 23 * depot.HOUR_US
+    site.open(page, "/compare" + (pinned if day_ends_soon else ""))
     answer = page.locator(".answer")
     expect(answer).to_contain_text("240 kWh")
     expect(answer).to_contain_text("charger-1 had the most power")
@@ -232,7 +236,7 @@ def test_no_address_breaks_a_page(site, page):
 
 @pytest.mark.full
 def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_path):
-    with devnet_in(tmp_path / "D") as net:
+    with devnet_aside(tmp_path / "D", 1) as net:
         net.down()
         with MirrorRun(net.layout, tmp_path / "mirror") as mirror:
             visit(page, f"{mirror.url}/twins")
@@ -247,6 +251,12 @@ def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_pa
             expect(page.get_by_role("alert")).to_contain_text("node is silent")
             page.get_by_role("button", name="Verify").click()
             expect(page.get_by_role("dialog")).to_contain_text("neither proven nor refuted")
+
+
+@contextmanager
+def devnet_aside(folder, nodes):
+    with ExitStack() as stack:
+        yield aside(stack.enter_context, devnet_in(folder, nodes))
 
 
 def aside(function, *arguments):

@@ -206,7 +206,9 @@ def _refusal(visit: Visit, error: LedgerError) -> None:
     match status_of(error):
         case HTTPStatus.NOT_FOUND:
             heading("Not found", error.message)
-            advice = "It may be spelled differently, or be newer than the mirror."
+            advice = (
+                "It may be spelled differently, be very new, or be something that you may not read."
+            )
         case HTTPStatus.FORBIDDEN:
             heading("You may not see this", error.message)
             advice = (

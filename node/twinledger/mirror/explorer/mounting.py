@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from fastapi import FastAPI, Request, Response
-from nicegui import Client, core, ui
+from fastapi import FastAPI, Request
+from nicegui import core, run, ui
 from starlette.routing import Match, Mount
 from starlette.types import Scope
 
@@ -22,10 +22,7 @@ from twinledger.mirror.explorer.pages import (
 )
 from twinledger.mirror.explorer.pages import map as map_page
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.web.errors import error_response
 
-OPEN_PAGES_MAX: Final = 200
-"""Each open page keeps its elements in memory, and one that never connects does for a minute."""
 _RESPONSE_S: Final = 60.0
 _RECONNECT_S: Final = 15.0
 _ICON: Final = (
@@ -75,6 +72,8 @@ def mount(app: FastAPI) -> None:
     """
     core.app.middleware_stack = None  # or an application after the first could not be made
     core.app.user_middleware.clear()
+    # No page needs NiceGUI's pool of processes, which starts a child that outlives a killed mirror.
+    run.setup = lambda: None
     for page in PAGES:
         _register(page)
     ui.run_with(
@@ -94,20 +93,5 @@ def mount(app: FastAPI) -> None:
 
 def _register(page: Page) -> None:
     @ui.page(page.path, response_timeout=_RESPONSE_S)
-    async def build(request: Request) -> Response | None:
-        if not _make_room():
-            ui.context.client.delete()
-            return error_response(LedgerError(Code.RATE_LIMITED, "too many pages are open"))
+    async def build(request: Request) -> None:
         await frame.build(page, request)
-        return None
-
-
-def _make_room() -> bool:
-    """Drops the oldest page without a browser if there are too many; False if there is none."""
-    if len(Client.instances) <= OPEN_PAGES_MAX:
-        return True
-    oldest = next(each for each in Client.instances.values() if not each.has_socket_connection)
-    if oldest is ui.context.client:
-        return False
-    oldest.delete()
-    return True
