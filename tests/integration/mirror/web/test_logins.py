@@ -110,22 +110,18 @@ def test_no_route_answers_without_a_login(served):
         pass
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "more",
     [
         "",
-        *(
-            pytest.param(each, marks=pytest.mark.full)
-            for each in (
-                "format=csv",
-                "format=graphml",
-                "at=HEIGHT",
-                "time=2027-01-01T00:00Z",
-                "at=2027-01-01T00:00Z",
-                "every=1h",
-                "after=0",
-            )
-        ),
+        "format=csv",
+        "format=graphml",
+        "at=HEIGHT",
+        "time=2027-01-01T00:00Z",
+        "at=2027-01-01T00:00Z",
+        "every=1h",
+        "after=0",
     ],
 )
 def test_no_route_discloses_a_twin_to_a_login_of_another_member(served, more, monkeypatch):
