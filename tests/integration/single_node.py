@@ -131,16 +131,23 @@ class SingleNode:
 
     async def _start(self) -> None:
         self._stop = asyncio.Event()
-        self._data = DataFolder.open(self.folder / "data", min_free_bytes=1 << 20, free=self._free)
-        self.node = await RunningNode.start(self._data, load(self.folder / "node.toml"))
+        await self._open()
         self._running = asyncio.run_coroutine_threadsafe(self._run(), self.loop)
 
+    async def _open(self) -> None:
+        self._data = DataFolder.open(self.folder / "data", min_free_bytes=1 << 20, free=self._free)
+        self.node = await RunningNode.start(self._data, load(self.folder / "node.toml"))
+
     async def _run(self) -> None:
-        try:
-            await self.node.run_until(self._stop)
-        finally:
-            await self.node.close()
-            self._data.close()
+        while True:
+            try:
+                again = await self.node.run_until(self._stop)
+            finally:
+                await self.node.close()
+                self._data.close()
+            if not again:
+                return
+            await self._open()  # as after a recovery has opened its epoch
 
     def transaction(
         self,

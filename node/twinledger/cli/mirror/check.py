@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.mirror.options import Files, mirror_options, source_of
+from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
@@ -20,7 +20,6 @@ from twinledger.ledger.json_form import record_to_json
 from twinledger.mirror.database.checking import Report, check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
-from twinledger.mirror.database.position import identify
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.link import Link
 from twinledger.proofs.checking.result import Proven
@@ -56,9 +55,7 @@ def check_mirror(connection: Connection, files: Files, repair: bool, as_json: bo
     """
     chain_id = connection.target.trusted.chain_id
     with closing(Database.open(files.database)) as database:
-        with database.reading() as snapshot:
-            if identify(snapshot, database.name) != chain_id.hex():
-                raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, database.name)
+        require_mirror(database, chain_id)
         if repair:
             with closing(Writer(database, chain_id)) as writer:
                 checked = _check(database, connection)

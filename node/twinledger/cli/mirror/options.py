@@ -12,6 +12,8 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.position import identify
 from twinledger.mirror.following.link import Source
 
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
@@ -73,3 +75,16 @@ def source_of(connection: Connection) -> Source:
     return Source(
         functools.partial(Profile.load, file), target.identity, connection.node, target.file
     )
+
+
+def require_mirror(database: Database, chain_id: bytes) -> None:
+    """Raises unless the database answers, and a mirror of this chain has run on it."""
+    try:
+        with database.reading() as snapshot:
+            stored_chain = identify(snapshot, database.name)
+    except LedgerError as error:
+        if error.code is not Code.MIRROR_NOT_READY:
+            raise
+        raise LedgerError(Code.CONFIG_INVALID, f"no mirror has run here: {error.detail}") from None
+    if stored_chain != chain_id.hex():
+        raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, database.name)

@@ -6,15 +6,15 @@ from typing import Final
 
 import click
 
-from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_warnings, time_text
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.position import identify, read_position
+from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.status_file import read_running
 
 _NODE_SECONDS_MAX: Final = 5.0
@@ -59,18 +59,14 @@ def status(connection: Connection, files: Files, as_json: bool) -> None:
 
 def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
     try:
+        require_mirror(database, chain_id)
         with database.reading() as snapshot:
-            stored_chain, position = identify(snapshot, database.name), read_position(snapshot)
+            position = read_position(snapshot)
     except LedgerError as error:
-        if error.code is Code.MIRROR_NOT_READY and report.pid is None:
-            detail = f"no mirror has run here: {error.detail}"
-            raise LedgerError(Code.CONFIG_INVALID, detail) from None
-        if not CATALOGUE[error.code].waiting_helps:
+        if report.pid is None and not CATALOGUE[error.code].waiting_helps:
             raise
         report.warnings.append(error.summary)
         return
-    if stored_chain != chain_id.hex():
-        raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, database.name)
     report.height = position.height
     if position.newest is not None:
         report.history_from, report.history_height = position.history_from, position.newest.height

@@ -1,0 +1,251 @@
+"""A mirror follows its node through outages, gaps, lost files and recoveries."""
+
+import copy
+import logging
+import os
+import shutil
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from tests.integration.commands import answer
+from tests.integration.mirror.followed import Followed, create, node_in, write
+from tests.integration.single_node import SingleNode, free_address
+from tests.postgres import Postgres
+from tests.unit.ledger.refusals import refused
+from tests.user import WITHIN_S, until
+from twinledger.client import Code, Identity, LedgerError, Profile, Role, proofs
+from twinledger.client import operations as op
+from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.following import intake, link
+from twinledger.mirror.following.backlog import Backlog
+from twinledger.mirror.following.progress import Phase
+from twinledger.v1.mirror_service_pb2 import StreamCertifiedBlocksResponse
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[SingleNode]:
+    with node_in(tmp_path / "node") as running:
+        yield running
+
+
+def mirror_of(node: SingleNode, database: str | None = None) -> Followed:
+    return Followed(node.folder / "profile.toml", node.folder.with_name("mirror"), database)
+
+
+def warnings_in(caplog: pytest.LogCaptureFixture) -> list[str]:
+    """Returns the first word of each of the mirror's warnings."""
+    records = (each for each in caplog.records if each.name.startswith("twinledger.mirror"))
+    return [each.getMessage().split()[0] for each in records if each.levelno >= logging.WARNING]
+
+
+def test_it_stores_each_block_once_with_its_signers_and_the_nodes_checkpoint(node: SingleNode):
+    create(node, "a")
+    with mirror_of(node) as mirror:
+        mirror.reaches(create(node, "b"))
+    height = create(node, "c", "d")
+    with mirror:
+        assert mirror.run(mirror.follower.wait_beyond(height - 1)) == height
+        progress = mirror.reaches(height)
+        assert (progress.caught_up, progress.lag, progress.errors) == (True, 0, 0)
+        assert mirror.twins() == ["a", "b", "c", "d"]
+        assert mirror.column("SELECT height FROM blocks ORDER BY height") == [*range(height + 1)]
+        assert mirror.column("SELECT DISTINCT certified_by FROM blocks") == ["utility"]
+        assert head_of(*mirror.column("SELECT checkpoint FROM mirror")).height == height
+
+
+def test_it_starts_without_its_node_serves_what_it_has_and_says_so_once(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+):
+    node = node_in(tmp_path / "node")
+    with node, mirror_of(node) as mirror:
+        height = mirror.reaches(create(node, "a")).height
+    caplog.clear()
+    with monkeypatch.context() as impatient:
+        impatient.setattr(link, "CALL_SECONDS", 0.1)
+        with mirror:
+            progress = mirror.until(lambda now: now.errors >= 3)
+            assert (progress.phase, progress.height, progress.node) == (Phase.WAITING, height, None)
+            assert warnings_in(caplog) == ["CONNECTION_LOST:"]
+            assert mirror.twins() == ["a"]
+            impatient.undo()
+            with node:
+                assert mirror.reaches(create(node, "b")).node is not None
+            mirror.until(lambda now: now.node is None)
+            with refused(Code.CONNECTION_LOST):
+                _ = mirror.follower.ledger
+
+
+def test_while_its_database_is_down_it_still_reports_on_its_node_and_fetches_proofs(
+    node: SingleNode, postgres: Postgres, caplog: pytest.LogCaptureFixture
+):
+    url = postgres.new_database()
+    with mirror_of(node, url) as mirror:
+        mirror.reaches(create(node, "a"))
+        postgres.kill()
+        try:
+            height = create(node, "b")
+            progress = mirror.until(lambda now: now.errors >= 3 and now.lag == 1)
+            assert progress.node is not None
+            assert mirror.run(mirror.follower.ledger.prove(proofs.twin("b")))
+        finally:
+            postgres.start()
+        mirror.reaches(height)
+        assert warnings_in(caplog) == ["DATABASE_UNAVAILABLE:"]
+
+        with psycopg.connect(url, autocommit=True) as connection:
+            connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+        mirror.reaches(create(node, "c"))
+        assert mirror.twins() == ["a", "b", "c"]
+
+
+def test_files_that_are_deleted_while_it_runs_come_back_even_on_an_idle_ledger(node: SingleNode):
+    def has_twin() -> bool:
+        try:
+            return mirror.column("SELECT twin_id FROM twins") == ["a"]
+        except LedgerError:
+            return False
+
+    with mirror_of(node) as mirror:
+        mirror.reaches(create(node, "a"))
+        shutil.rmtree(mirror.folder, ignore_errors=True)  # it may be making new ones already
+        until(has_twin, "the new files")
+        mirror.reaches(create(node, "b"))
+        assert mirror.twins() == ["a", "b"]
+
+
+def test_after_a_gap_it_takes_the_history_and_copies_the_state(tmp_path: Path):
+    with node_in(tmp_path / "node", kept_changes_mib=0) as node:
+        with mirror_of(node) as mirror:
+            first = mirror.reaches(create(node, "a")).height
+        height = create(node, "b")
+        with mirror:
+            assert mirror.reaches(height).errors == 0
+            assert mirror.twins() == ["a", "b"]
+            assert mirror.column("SELECT height FROM updates ORDER BY height") == [first, height]
+
+
+def test_a_slow_copy_is_not_repeated_although_the_node_drops_the_changes_made_meanwhile(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    copies, received, may_finish = list[int](), list[int](), threading.Event()
+    replace_state = Writer.replace_state
+
+    def slowly(writer: Writer, height: int, records):
+        copies.append(height)
+        assert may_finish.wait(WITHIN_S)
+        return replace_state(writer, height, records)
+
+    class Small(Backlog):
+        async def put(self, message: bytes) -> None:
+            await super().put(message)
+            received.append(StreamCertifiedBlocksResponse.FromString(message).certified_height)
+
+    def more_than_the_node_keeps() -> int:
+        values = {f"text{number}": os.urandom(15_000).hex() for number in range(6)}
+        for _ in range(8):
+            height = write(node, op.create_twin(os.urandom(8).hex(), set=values))
+            until(partial(lambda due: not copies or received[-1] >= due, height), "its receipt")
+        return height
+
+    monkeypatch.setattr(Writer, "replace_state", slowly)
+    monkeypatch.setattr(intake, "Backlog", partial(Small, memory_bytes_max=1))
+    with node_in(tmp_path / "node", kept_changes_mib=1) as node:
+        first = more_than_the_node_keeps()
+        with mirror_of(node) as mirror:
+            until(lambda: copies, "the copy")
+            assert not mirror.follower.progress.caught_up
+            height = more_than_the_node_keeps()
+            may_finish.set()
+            mirror.reaches(height)
+            assert (copies, len(mirror.twins())) == ([first], 16)
+
+
+def test_an_identity_that_may_not_read_everything_is_refused(node: SingleNode):
+    for role in (Role.OPERATOR, Role.DEVICE):
+        identity = Identity.generate(f"utility/{role.name.lower()}")
+        write(node, op.admit_identity(identity.name, identity.public_key, role))
+        mirror = mirror_of(node)
+        mirror.source = replace(mirror.source, identity=identity)
+        with mirror:
+            until(mirror.task.done, "the refusal")
+            with refused(Code.MIRROR_NOT_ALLOWED):
+                mirror.task.result()
+
+
+def recovered(node: SingleNode, data: Path, folder: Path) -> None:
+    """Opens the next epoch from a data folder; `node` and its profile then are the new node's."""
+    old, key = node.folder, node.folder / "admin.key"
+    shutil.rmtree(old / "data")
+    shutil.copytree(data, old / "data")
+    recover, config = ("consortium", "recover"), ("--config", old / "node.toml")
+    statement, recovery = folder.with_suffix(".statement"), folder.with_suffix(".recovery")
+    node.client_address, node.peer_address = free_address(), free_address()
+    answer(
+        *("consortium", "join", "init", folder, "--member", "utility", "--node", folder.name),
+        *("--identity", key, "--peer-address", node.peer_address),
+        *("--client-address", node.client_address),
+    )
+    answer(*recover, "statement", *config, "--out", statement)
+    joining = ("--join", folder / "join.json")
+    answer(*recover, "draft", recovery, *config, "--statement", statement, *joining)
+    answer(*recover, "sign", recovery, "--identity", key)
+    files = ("--genesis", old / "genesis.json", "--data", old / "data")
+    answer(*recover, "apply", recovery, "--dir", folder, *files)
+    answer(*recover, "profile", recovery, "--out", folder / "profile.toml", "--key", key)
+    node.folder = folder
+
+
+def test_only_a_proven_recovery_removes_blocks(tmp_path: Path):
+    node = node_in(tmp_path / "node")
+    data, profile = node.folder / "data", node.folder / "profile.toml"
+    with node:
+        fork = create(node, "kept")
+    backup = shutil.copytree(data, tmp_path / "backup")
+    with mirror_of(node) as mirror:
+        with node:
+            height = mirror.reaches(create(node, "lost-1", "lost-2")).height
+
+        shutil.rmtree(data)
+        shutil.copytree(backup, data)
+        with node:
+            assert mirror.waits_with(Code.HEIGHT_NOT_REACHED).height == height
+            create(node, "other-1", "other-2", "other-3")
+            assert mirror.waits_with(Code.HEAD_CONFLICT).height == height
+        assert mirror.twins() == ["kept", "lost-1", "lost-2"]
+
+    old = copy.copy(node)
+    recovered(node, backup, tmp_path / "utility-2")
+    old_profile = profile.read_bytes()
+    with mirror:
+        shutil.copy(node.folder / "profile.toml", profile)
+        with node:
+            height = mirror.reaches(create(node, "new")).height
+            assert mirror.twins() == ["kept", "new"]
+            assert mirror.column("SELECT min(height) FROM updates") == [fork]
+        assert answer("mirror", "check", *mirror.where)["height"] == height
+
+        profile.write_bytes(old_profile)
+        with old:
+            assert mirror.waits_with(Code.HEAD_ROLLED_BACK).height == height
+
+
+def test_it_learns_its_nodes_new_certificate_and_saves_it(tmp_path: Path):
+    with node_in(tmp_path / "node") as node:
+        profile = Path(shutil.copy(node.folder / "profile.toml", node.folder / "mirror.toml"))
+        own = node.folder / "profile.toml"
+        with Followed(profile, tmp_path / "mirror") as mirror:
+            mirror.reaches(create(node, "a"))
+            before = Profile.load(profile).nodes
+            answer("node", "rotate-key", "--config", node.folder / "node.toml", "--profile", own)
+            mirror.reaches(create(node, "b"))
+            until(lambda: Profile.load(profile).nodes == Profile.load(own).nodes, "the profile")
+        assert Profile.load(profile).nodes != before
+        with mirror:
+            mirror.reaches(create(node, "c"))

@@ -1,0 +1,220 @@
+"""A mirror stores no block that the members did not certify, and its check finds forged records."""
+
+import json
+import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.integration.commands import answer, refusal, run
+from tests.integration.lying_node import LyingNode, honest, nothing
+from tests.integration.mirror.followed import Followed, create, node_in
+from tests.integration.rpcs import CLIENT_FILES, methods_of
+from tests.unit.client.fake_node import Refusal
+from tests.user import until
+from twinledger.client import Code, Profile
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.mirror.following import intake
+from twinledger.v1.ledger_service_pb2 import ProveRequest
+from twinledger.v1.mirror_service_pb2 import ConfirmArchivedRequest
+
+HEIGHT = 4
+BLOCKS = "MirrorService.StreamCertifiedBlocks"
+STATE = "MirrorService.StreamState"
+
+
+@pytest.fixture(scope="module")
+def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LyingNode]:
+    with node_in(tmp_path_factory.mktemp("liar")) as node:
+        assert create(node, "a", "b", "c") == HEIGHT
+        with LyingNode(node, methods_of(CLIENT_FILES)) as lying:
+            yield lying
+
+
+@pytest.fixture
+def liar(proxy: LyingNode) -> Iterator[LyingNode]:
+    yield proxy
+    proxy.lie, proxy.refuse = honest, nothing
+
+
+@pytest.fixture
+def mirror(liar: LyingNode, tmp_path: Path) -> Iterator[Followed]:
+    profile = Profile.load(liar.node.folder / "profile.toml")
+    nodes = (replace(profile.nodes[0], client_address=liar.address),)
+    # With a profile of a later height, no head leads the mirror to the node's true address.
+    replace(profile, nodes=nodes, height=1 << 40).save(tmp_path / "profile.toml")
+    followed = Followed(tmp_path / "profile.toml", tmp_path / "mirror")
+    with closing(followed.database):
+        yield followed
+
+
+def lie(liar: LyingNode, forgeries: dict[str, Callable[[Any], object]]) -> None:
+    def forged(method: str, message: Any) -> Any:
+        if method in forgeries:
+            forgeries[method](message)
+        return message
+
+    liar.lie = forged
+
+
+def drop_transaction(message: Any) -> None:
+    del message.parts[3].body.transactions[0]
+
+
+def swap_receipt(message: Any) -> None:
+    message.parts[3].body.receipts[0] = message.parts[2].body.receipts[0]
+
+
+def skip_block(message: Any) -> None:
+    del message.parts[3]
+
+
+def empty_block(part: Any) -> BlockHeader:
+    header = BlockHeader.decode(part.header)
+    header = replace(header, transactions_root=EMPTY_ROOT, receipts_root=EMPTY_ROOT)
+    part.header = header.encode()
+    part.body.Clear()
+    return header
+
+
+def empty_one_block(message: Any) -> None:
+    empty_block(message.parts[3])
+
+
+def rewrite_the_chain(message: Any) -> None:
+    """Leaves every hash and root right, so that only the certificate contradicts it."""
+    parent, newest = empty_block(message.parts[3]), message.parts[4]
+    newest.header = replace(BlockHeader.decode(newest.header), parent_hash=parent.hash()).encode()
+
+
+def withhold_changes(message: Any) -> None:
+    for part in message.parts:
+        part.ClearField("changes")
+
+
+def drop_twin(records: Any) -> None:
+    for index in reversed(range(len(records))):
+        if b"/c/" in records[index].key + b"/":
+            del records[index]
+
+
+@pytest.mark.parametrize(
+    "forge", [drop_transaction, swap_receipt, skip_block, empty_one_block, rewrite_the_chain]
+)
+def test_a_forged_block_is_refused_with_its_whole_batch(liar, mirror: Followed, forge):
+    lie(liar, {BLOCKS: forge})
+    with mirror:
+        assert mirror.waits_with(Code.ANSWER_UNPROVEN).history_height is None
+        liar.lie = honest
+        mirror.reaches(HEIGHT)
+        assert mirror.twins() == ["a", "b", "c"]
+
+
+def test_a_checkpoint_that_the_members_did_not_sign_is_not_stored(liar, mirror: Followed):
+    def forge(message: Any) -> None:
+        message.checkpoint = message.checkpoint.replace(b"\n5\n", b"\n4\n")
+
+    lie(liar, {BLOCKS: forge})
+    with mirror:
+        mirror.reaches(HEIGHT)
+        assert mirror.column("SELECT checkpoint FROM mirror") == [None]
+
+
+def test_a_forged_state_is_never_served(liar, mirror: Followed):
+    lie(liar, {BLOCKS: withhold_changes, STATE: lambda message: drop_twin(message.records)})
+    with mirror:
+        progress = mirror.waits_with(Code.STATE_MISMATCH)
+        assert (progress.height, progress.history_height) == (None, HEIGHT)
+        assert refusal("mirror", "check", *mirror.where) == "MIRROR_NOT_READY"
+        lie(liar, {BLOCKS: withhold_changes})
+        mirror.reaches(HEIGHT)
+        assert mirror.twins() == ["a", "b", "c"]
+
+
+def test_forged_changes_are_found_by_the_check_and_repaired_without_touching_history(
+    liar, mirror: Followed
+):
+    lie(liar, {BLOCKS: lambda message: drop_twin(message.parts[4].changes.records)})
+    with mirror:
+        mirror.reaches(HEIGHT)
+        done = run("mirror", "check", *mirror.where)
+        assert (done.exit_code, json.loads(done.stderr)["code"]) == (1, "MIRROR_DAMAGED")
+        assert "records" in {each["table"] for each in json.loads(done.stdout)["findings"]}
+        assert refusal("mirror", "check", "--repair", *mirror.where) == "DATABASE_IN_USE"
+    assert answer("mirror", "check", "--repair", *mirror.where)["removed"] == "state"
+    assert mirror.column("SELECT count(*) FROM transactions") == [3]
+    liar.lie = honest
+    with mirror:
+        mirror.reaches(HEIGHT)
+    assert answer("mirror", "check", "--repair", *mirror.where)["removed"] is None
+    assert answer("mirror", "check", *mirror.where)["certified_by"] == ["utility"]
+
+
+def test_a_database_that_agrees_with_an_uncertified_header_fails_the_check(mirror: Followed):
+    with mirror:
+        mirror.reaches(HEIGHT)
+    with closing(sqlite3.connect(mirror.folder / "mirror.sqlite")) as connection, connection:
+        ((raw,),) = connection.execute("SELECT header FROM blocks WHERE height = ?", [HEIGHT])
+        forged = replace(BlockHeader.decode(raw), term=99)
+        connection.execute(
+            "UPDATE blocks SET header = ?, hash = ? WHERE height = ?",
+            [forged.encode(), forged.hash().hex(), HEIGHT],
+        )
+    done = run("mirror", "check", *mirror.where)
+    problems = [each["problem"] for each in json.loads(done.stdout)["findings"]]
+    assert (done.exit_code, problems) == (1, ["is not a block that the members certified"])
+    assert answer("mirror", "check", "--repair", *mirror.where)["removed"] == "everything"
+    with mirror:
+        mirror.reaches(HEIGHT)
+    assert answer("mirror", "check", *mirror.where)["findings"] == []
+
+
+# A real node prunes only after minutes, so here the proxy pretends to.
+
+
+def test_it_confirms_the_blocks_that_it_has_stored(
+    liar, mirror: Followed, monkeypatch: pytest.MonkeyPatch
+):
+    def note(method: str, request: bytes) -> None:
+        if method == "MirrorService.ConfirmArchived":
+            confirmed.append(ConfirmArchivedRequest.FromString(request))
+
+    confirmed: list[ConfirmArchivedRequest] = []
+    liar.refuse = note
+    monkeypatch.setattr(intake, "_CONFIRM_SECONDS", 0.05)
+    with mirror:
+        until(lambda: confirmed, "a confirmation")
+        newest = mirror.column("SELECT hash FROM blocks ORDER BY height")[-1]
+    assert (confirmed[0].height, confirmed[0].header_hash.hex()) == (HEIGHT, newest)
+
+
+def test_it_starts_from_a_node_that_has_pruned_bodies(liar, mirror: Followed):
+    def prune(message: Any) -> None:
+        withhold_changes(message)
+        for part in message.parts[:HEIGHT]:
+            part.ClearField("body")
+
+    lie(liar, {BLOCKS: prune})
+    with mirror:
+        mirror.reaches(HEIGHT)
+        assert mirror.twins() == ["a", "b", "c"]
+        assert mirror.column("SELECT twin_id FROM updates") == ["c"]
+
+
+def test_a_repair_never_deletes_history_that_the_node_has_pruned(liar, mirror: Followed):
+    def pruned(method: str, request: bytes) -> Refusal | None:
+        is_body = method.endswith("Prove") and ProveRequest.FromString(request).HasField("block")
+        return Refusal(Code.PRUNED) if is_body else None
+
+    with mirror:
+        mirror.reaches(HEIGHT)
+    with closing(sqlite3.connect(mirror.folder / "mirror.sqlite")) as connection, connection:
+        connection.execute("DELETE FROM updates WHERE twin_id = 'b'")
+    liar.refuse = pruned
+    assert refusal("mirror", "check", "--repair", *mirror.where) == "ARCHIVE_AT_RISK"
+    assert mirror.column("SELECT count(*) FROM transactions") == [3]

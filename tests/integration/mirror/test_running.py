@@ -1,0 +1,81 @@
+"""`twinledger mirror run`, `status` and `check`, with a real process."""
+
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.integration.commands import answer, refusal
+from tests.integration.mirror.followed import Followed
+from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
+from tests.user import WITHIN_S, User, until
+from twinledger.client import Profile
+from twinledger.client import operations as op
+
+
+def test_a_running_mirror_reports_its_address_its_height_and_its_node(served: MirrorRun):
+    height = submit(served.layout, op.create_twin("running-1")).height
+    served.wait_for(height)
+    assert [served.get(path)[0] for path in ("/healthz", "/readyz")] == [200, 200]
+    assert served.metric("node_up") == 1
+    until(lambda: answer("mirror", "status", *served.where)["phase"] == "following", "its phase")
+    status = answer("mirror", "status", *served.where)
+    assert (status["url"], status["warnings"]) == (served.url, [])
+    assert status["certified_height"] >= status["height"] >= height
+    assert served.url in User().type("mirror", "status", *served.where)
+    assert "is certified by utility." in User().type("mirror", "check", *served.where)
+
+
+def test_a_folder_without_a_mirror_is_named_and_left_alone(served: MirrorRun, tmp_path: Path):
+    where = ("--devnet", served.layout.path, "--dir", tmp_path / "none")
+    assert refusal("mirror", "status", *where) == "CONFIG_INVALID"
+    assert refusal("mirror", "check", *where) == "CONFIG_INVALID"
+    assert not (tmp_path / "none").exists()
+
+
+def test_the_database_may_come_from_the_environment_and_its_password_is_never_printed(
+    served: MirrorRun,
+):
+    user = User(TWINLEDGER_MIRROR_DATABASE="postgresql://mirror:hunter2@127.0.0.1:1/ledger")
+    output = user.type("mirror", "status", *served.where)
+    output += user.fail("DATABASE_UNAVAILABLE", "mirror", "check", *served.where)
+    assert "postgresql://127.0.0.1:1/ledger" in output
+    assert "hunter2" not in output
+
+
+@pytest.mark.full
+def test_a_mirror_that_cannot_work_refuses_to_run(served: MirrorRun, tmp_path: Path):
+    where = ("--devnet", served.layout.path)
+    answer("identity", "add", "utility/not-an-auditor", "--role", "operator", *where)
+    (tmp_path / "text").write_text("This is no database. " * 99)
+    cases = {
+        "MIRROR_NOT_ALLOWED": ("--as", "utility/not-an-auditor"),
+        "DATABASE_IN_USE": ("--dir", served.folder),
+        "DATABASE_FOREIGN": ("--database", tmp_path / "text"),
+        "NO_SUCH_NODE": ("--node", "nobody-1"),
+    }
+    for code, options in cases.items():
+        command = [sys.executable, "-m", "twinledger.cli", "mirror", "run", *where]
+        command += ["--dir", tmp_path / code, "--listen", "127.0.0.1:0", *options]
+        done = subprocess.run(
+            [*map(str, command)], capture_output=True, text=True, timeout=WITHIN_S, check=False
+        )
+        assert (done.returncode, done.stderr.split(":")[0]) == (1, f"Error {code}"), done.stderr
+
+
+@pytest.mark.full
+def test_a_mirror_learns_from_other_members_that_its_node_has_a_new_certificate(tmp_path: Path):
+    with devnet_in(tmp_path / "D", nodes=4) as net:
+        layout, stale = net.layout, tmp_path / "stale.toml"
+        replace(layout.profile, key=layout.key_file("utility/admin")).save(stale)
+        config = net.process(layout.nodes[0]).config
+        answer("node", "rotate-key", "--config", config, "--devnet", layout.path)
+        height = submit(layout, op.create_twin("pump-7")).height
+        with Followed(stale, tmp_path / "mirror") as mirror:
+            progress = mirror.reaches(height)
+        assert progress.errors > 0
+        assert progress.node is not None
+        assert progress.node.node_id == "utility-1"
+        assert Profile.load(stale).nodes == layout.profile.nodes

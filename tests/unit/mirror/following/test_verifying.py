@@ -1,0 +1,50 @@
+"""Blocks in several parts, and where several recoveries leave a mirror."""
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.unit.ledger.refusals import refused
+from twinledger.ledger.errors import Code
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.mirror.following import verifying
+from twinledger.v1.mirror_service_pb2 import BlockPart, ChangedRecords, StateRecord
+
+CHAIN = bytes(range(32))
+GENESIS = BlockHeader(0, 0, 0, CHAIN, *[bytes(32)] * 4)
+
+
+def changes(*records: StateRecord) -> ChangedRecords:
+    return ChangedRecords(records=records)
+
+
+def test_a_block_is_whole_only_with_its_last_part_and_an_empty_value_is_no_deletion():
+    assembler = verifying.Assembler(0)
+    first = changes(StateRecord(key=b"empty", value=b""))
+    assert assembler.add([BlockPart(header=GENESIS.encode(), changes=first, continued=True)]) == []
+    batch = assembler.add([BlockPart(changes=changes(StateRecord(key=b"deleted")))])
+    proven: Any = SimpleNamespace(claim=SimpleNamespace(header=GENESIS), chain_id=CHAIN, signers=())
+    (block,) = verifying.verified(batch, None, proven)
+    assert (block.body, block.writes) == (None, {b"empty": b"", b"deleted": None})
+
+
+def test_a_node_cannot_continue_a_block_for_ever(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(verifying, "BLOCK_BYTES_MAX", 10_000)
+    with refused(Code.ANSWER_UNPROVEN):
+        verifying.Assembler(0).add([BlockPart(continued=True)] * 100)
+
+
+@pytest.mark.parametrize(("epoch", "fork"), [(0, 10), (1, 40), (2, 70), (3, None)])
+def test_the_lowest_fork_of_the_recoveries_that_a_mirror_has_missed_counts(
+    monkeypatch: pytest.MonkeyPatch, epoch: int, fork: int | None
+):
+    proven: Any = SimpleNamespace(recovery=None)
+    for number, height in enumerate((10, 40, 70), 1):
+        at_fork = SimpleNamespace(height=height, proof=proven)
+        proven = SimpleNamespace(recovery=SimpleNamespace(epoch=number, fork=at_fork))
+    proven.chain_id = CHAIN
+    proven.certificate = SimpleNamespace(checkpoint=SimpleNamespace(origin=origin_of(CHAIN, 3)))
+    monkeypatch.setattr(verifying, "verify", lambda earlier, _chain_id: earlier)
+    assert verifying.fork_since(epoch, proven) == fork
