@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -40,11 +39,13 @@ class Postgres:
         self._settings = settings or ("fsync=off", "shared_buffers=32MB")
         # Not pytest's folder: the server refuses to run as root, and another user cannot enter it.
         self._folder = Path(tempfile.mkdtemp(prefix="twinledger-postgres-"))
-        self._user: dict[str, Any] = {}
+        self._as_user: list[str] = []
         if os.geteuid() == 0:
             nobody = pwd.getpwnam("nobody")
             os.chown(self._folder, nobody.pw_uid, nobody.pw_gid)
-            self._user = {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+            # Not Popen's `user`: that makes it fork, which can abort while threads are in gRPC.
+            ids = (f"--reuid={nobody.pw_uid}", f"--regid={nobody.pw_gid}", "--clear-groups")
+            self._as_user = ["setpriv", *ids]
         (self.port,) = free_ports(1)
         self._numbers = count()
         self._process: subprocess.Popen[bytes] | None = None
@@ -57,8 +58,8 @@ class Postgres:
 
     def _spawn(self, program: str, *arguments: str) -> subprocess.Popen[bytes]:
         with (self._folder / "log").open("ab") as log:
-            command = [str(self._programs / program), *arguments]
-            return subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log, **self._user)
+            command = [*self._as_user, str(self._programs / program), *arguments]
+            return subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log)
 
     def url(self, name: str) -> str:
         return f"postgresql://mirror:{PASSWORD}@127.0.0.1:{self.port}/{name}"

@@ -202,7 +202,8 @@ def recovered(node: SingleNode, data: Path, folder: Path) -> None:
     node.folder = folder
 
 
-def test_only_a_proven_recovery_removes_blocks(tmp_path: Path):
+def test_only_a_proven_recovery_removes_blocks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(link, "CALL_SECONDS", 1.0)  # on a busy machine it merely tries again
     node = node_in(tmp_path / "node")
     data, profile = node.folder / "data", node.folder / "profile.toml"
     with node:

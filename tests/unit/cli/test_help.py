@@ -28,7 +28,7 @@ def commands(
 ALL = dict(commands(root))
 LEAVES = {path: command for path, command in ALL.items() if not isinstance(command, click.Group)}
 
-WITHOUT_JSON = {("node", "run")}
+WITHOUT_JSON = {("node", "run"), ("mirror", "run")}
 """Runs until it is stopped and logs JSON lines anyway."""
 
 

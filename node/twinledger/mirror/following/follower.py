@@ -132,7 +132,7 @@ class Follower:
             try:
                 await Intake(ledger, self._link, self._store, self._tracker, self._folder).run()
             except ExceptionGroup as group:
-                if _first_of(group).code is Code.CONNECTION_LOST:
+                if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
                     raise  # the node may return with another certificate
                 self._fail(group)
                 await self._pause()
