@@ -147,7 +147,7 @@ def test_a_slow_copy_is_not_repeated_although_the_node_drops_the_changes_made_me
             await super().put(message)
             received.append(StreamCertifiedBlocksResponse.FromString(message).certified_height)
 
-    def more_than_the_node_keeps() -> int:
+    def more_than_the_node_keeps(node: SingleNode) -> int:
         values = {f"text{number}": os.urandom(15_000).hex() for number in range(6)}
         for _ in range(8):
             height = write(node, op.create_twin(os.urandom(8).hex(), set=values))
@@ -157,11 +157,11 @@ def test_a_slow_copy_is_not_repeated_although_the_node_drops_the_changes_made_me
     monkeypatch.setattr(Writer, "replace_state", slowly)
     monkeypatch.setattr(intake, "Backlog", partial(Small, memory_bytes_max=1))
     with node_in(tmp_path / "node", kept_changes_mib=1) as node:
-        first = more_than_the_node_keeps()
+        first = more_than_the_node_keeps(node)
         with mirror_of(node) as mirror:
             until(lambda: copies, "the copy")
             assert not mirror.follower.progress.caught_up
-            height = more_than_the_node_keeps()
+            height = more_than_the_node_keeps(node)
             may_finish.set()
             mirror.reaches(height)
             assert (copies, len(mirror.twins())) == ([first], 16)

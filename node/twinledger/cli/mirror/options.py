@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import DIRECTORY
@@ -72,9 +73,10 @@ def source_of(connection: Connection) -> Source:
         raise click.UsageError("a mirror always checks proofs, so it has no --unverified")
     if target.identity is None or file is None:
         raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
-    return Source(
-        functools.partial(Profile.load, file), target.identity, connection.node, target.file
-    )
+    given = click.get_current_context().get_parameter_source("timeout_seconds")
+    seconds = None if given is ParameterSource.DEFAULT else connection.timeout_seconds
+    profile = functools.partial(Profile.load, file)
+    return Source(profile, target.identity, connection.node, target.file, seconds)
 
 
 def require_mirror(database: Database, chain_id: bytes) -> None:

@@ -151,6 +151,7 @@ class Intake:
             first = await anext(messages, None)
             if first is None or first.height < self._position.next_height - 1:
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, "its state is older than its blocks")
+            self._tracker.note_success()
             await self._store_until(first.height)
             async with aclosing(_records(first, messages)) as parts:
                 self._position = await self._store.replace_state(first.height, parts)

@@ -36,12 +36,14 @@ class Source:
         identity: The mirror's identity, an auditor or an admin.
         node: The id or client address of the node to follow; None for that of its own member.
         profile_file: The file to update when a certified head names other nodes.
+        timeout_seconds: The time limit of a call; None for `CALL_SECONDS`.
     """
 
     profile: Callable[[], Profile]
     identity: Identity
     node: str | None = None
     profile_file: Path | None = None
+    timeout_seconds: float | None = None
 
 
 class Link:
@@ -74,7 +76,7 @@ class Link:
             node_ids[(self._attempts - 1) % len(node_ids)],
             profile=self.profile,
             identity=self._source.identity,
-            timeout_seconds=CALL_SECONDS,
+            timeout_seconds=self._source.timeout_seconds or CALL_SECONDS,
             discover=False,
         )
 
@@ -101,7 +103,7 @@ class Link:
                 others,
                 profile=self.profile,
                 identity=self._source.identity,
-                timeout_seconds=CALL_SECONDS / 2,
+                timeout_seconds=(self._source.timeout_seconds or CALL_SECONDS) / 2,
                 discover=False,
             ) as ledger:
                 await self.learn(ledger)

@@ -107,7 +107,8 @@ class Tracker:
         """Records that nothing holds the follower up."""
         self.has_succeeded = True
         phase = Phase.COPYING if self.progress.height is None else Phase.FOLLOWING
-        if phase is not self.progress.phase:
+        is_retry = phase is Phase.COPYING and self.failures > 1
+        if phase is not self.progress.phase and not is_retry:
             _logger.info("%s", phase, extra={"height": self.progress.history_height})
         if phase is Phase.FOLLOWING:  # a copy may yet fail as it did before
             self.failures = 0
