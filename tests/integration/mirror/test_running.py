@@ -71,7 +71,7 @@ def test_a_mirror_learns_from_other_members_that_its_node_has_a_new_certificate(
         layout, stale = net.layout, tmp_path / "stale.toml"
         replace(layout.profile, key=layout.key_file("utility/admin")).save(stale)
         config = net.process(layout.nodes[0]).config
-        answer("node", "rotate-key", "--config", config, "--devnet", layout.path)
+        answer("node", "rotate-key", "--drop-old", "--config", config, "--devnet", layout.path)
         height = submit(layout, op.create_twin("pump-7")).height
         with Followed(stale, tmp_path / "mirror") as mirror:
             progress = mirror.reaches(height)
