@@ -11,12 +11,13 @@ import psycopg
 
 from scripts.benchmark.main import machine
 
-from . import questions, replay
+from . import graphs, questions, replay
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "replay": replay.measure,
     "questions": questions.measure,
+    "graphs": graphs.measure,
 }
 
 

@@ -64,24 +64,25 @@ def measure(setting: Setting) -> Iterator[Figure]:
             where = parse_search(text)
             page = partial(twins.page, where=where, sort=sort, columns=["pressure"], limit=50)
             name = f"50 of {size:,} twins with {text}, by {sort}"
-            yield Figure(name, _median_ms(database, page), "ms", "under 50 ms")
+            yield Figure(name, median_ms(database, page), "ms", "under 50 ms")
         page = partial(twins.page, where=parse_search("pressure>5"), limit=50)
-        earlier = _median_ms(database, lambda view: page(view.at(_HEIGHT - 1)))
+        earlier = median_ms(database, lambda view: page(view.at(_HEIGHT - 1)))
         yield Figure("pressure>5 at an earlier height", earlier, "ms")
-        yield Figure("pressure>5 for an operator", _median_ms(database, page, OPERATOR), "ms")
+        yield Figure("pressure>5 for an operator", median_ms(database, page, OPERATOR), "ms")
         search = partial(twins.page, where=parse_search("nothing"))
-        yield Figure("a part of an id that no twin has", _median_ms(database, search), "ms")
+        yield Figure("a part of an id that no twin has", median_ms(database, search), "ms")
         for series in _SERIES:
             chart = partial(samples.chart, twin_id=_twin(0, size).twin_id, path=series)
             name = f"a chart of {size:,} samples of a {series}"
-            yield Figure(name, _median_ms(database, chart), "ms", "under 1,000 ms")
+            yield Figure(name, median_ms(database, chart), "ms", "under 1,000 ms")
     finally:
         database.close()
 
 
-def _median_ms(
+def median_ms(
     database: Database, question: Callable[[View], object], identity: str = AUDITOR
 ) -> float:
+    """Returns the median time of a question over a filled database."""
     times = []
     for _ in range(_TRIES):
         begun = time.perf_counter()

@@ -49,7 +49,7 @@ class Search:
     """The part of the network that one question has loaded.
 
     Attributes:
-        depths: The fewest steps from the start to each twin; nearest first, then by id.
+        depths: The fewest steps from the start to each twin.
         edges: The relationships that were followed, as the keys of an ordered dict.
         cut: The limit that ended the search, if one did.
     """
@@ -109,7 +109,7 @@ class Search:
     def supplied_from_outside(self) -> set[str]:
         """Returns the twins to which a relationship leads that the search did not follow."""
         self._deadline = time.monotonic() + answers.SECONDS_MAX
-        arriving = self.leaving(list(self.depths), Direction.UP)
+        arriving = self.leaving(sorted(self.depths), Direction.UP)
         supplied = {edge[_TARGET] for edge in arriving if edge not in self.edges}
         # Without time to look at every twin, none can be said to have no other supplier.
         return set(self.depths) if self._late() else supplied
@@ -128,21 +128,20 @@ class Search:
 
     def _take(self, edges: Iterable[Edge], depth: int) -> list[str]:
         """Adds relationships until a limit is reached. Returns the twins that are new."""
-        depths, new = self.depths, set[str]()
-        room = self.scope.twins - len(depths)
+        depths, level = self.depths, list[str]()
         for edge in edges:
-            ends = [end for end in (edge[_SOURCE], edge[_TARGET]) if end not in depths]
-            if len(new) + len(ends) > room and len(new) + len(set(ends) - new) > room:
-                self.cut = Cut.TWINS
-                break
             if len(self.edges) >= answers.RELATIONSHIPS_MAX and edge not in self.edges:
                 self.cut = Cut.RELATIONSHIPS
                 break
-            new.update(ends)
+            new = {edge[_SOURCE], edge[_TARGET]}.difference(depths)
+            if len(depths) + len(new) > self.scope.twins:
+                self.cut = Cut.TWINS
+                break
+            for twin in new:
+                depths[twin] = depth
+                level.append(twin)
             self.edges[edge] = None
-        level = sorted(new)
-        depths.update(dict.fromkeys(level, depth))
-        return level
+        return sorted(level)
 
     def leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
         """Yields the visible relationships of some twins, in an order that never varies."""

@@ -4,7 +4,7 @@ A relationship points from its source to its target, and the target is *downstre
 about a twin raises TWIN_NOT_FOUND if that twin is missing or hidden.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import islice, pairwise
 from typing import Final, TypeAlias
@@ -188,8 +188,9 @@ def _answer(
 ) -> Graph:
     """Returns the twins and relationships of a search, or `only` those among some twins."""
     kept = search.depths if only is None else only
-    ids: Sequence[str] = [each for each in search.depths if each in kept]
+    ids = sorted(kept)
     models = search.models(ids)
+    ids.sort(key=search.depths.__getitem__)
     return Graph(
         question,
         twin_id,

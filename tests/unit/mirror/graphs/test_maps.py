@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
+from tests.postgres import empty_database
 from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, hide
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
@@ -29,7 +29,9 @@ def create(mirrored: Mirrored, model: str, **twins: dict[str, Any]) -> None:
     )
 
 
-@pytest.fixture(scope="module", params=DATABASES)
+@pytest.fixture(
+    scope="module", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
+)
 def town(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
     """Four houses, two cables and two meters. The guest sees neither `d` nor the load of `c`."""
     with Mirrored(empty_database(request, request.param)) as mirrored:

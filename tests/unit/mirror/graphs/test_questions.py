@@ -8,6 +8,7 @@ from pathlib import Path
 
 import networkx as nx
 import pytest
+from sqlalchemy import event
 
 from tests.postgres import DATABASES, empty_database
 from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, ask, build
@@ -16,6 +17,7 @@ from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs import answers, questions
 from twinledger.mirror.graphs.answers import Cut, Graph, Part, Question, Scope
+from twinledger.mirror.reading.view import View
 
 
 @pytest.fixture(autouse=True)
@@ -180,3 +182,23 @@ def test_answers_agree_with_networkx_over_the_whole_graph(tmp_path: Path) -> Non
 def test_limits_out_of_range_are_refused(limits: dict[str, object]) -> None:
     with pytest.raises(LedgerError):
         Scope(**limits)  # type: ignore[arg-type]
+
+
+def test_no_question_about_a_twin_scans_a_table(tmp_path: Path) -> None:
+    plans: list[str] = []
+
+    def explain(_connection, cursor, statement, parameters, *_rest) -> None:
+        if statement.startswith("SELECT"):
+            rows = cursor.connection.execute(f"EXPLAIN QUERY PLAN {statement}", parameters)
+            plans.extend(row[-1] for row in rows)
+
+    def questioned(view: View) -> None:
+        event.listen(view.connection, "before_cursor_execute", explain)
+        for scope in (Scope(), Scope(("feeds",), time_us=BUILT_US)):
+            questions.around(view, "main", scope)
+
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        build(mirrored)
+        ask(mirrored, questioned, by=GUEST)
+    assert [plan for plan in plans if "changes_removed" in plan]
+    assert not [plan for plan in plans if plan.startswith("SCAN")]

@@ -18,19 +18,19 @@ from twinledger.mirror.reading import menus
 from twinledger.mirror.reading.view import View
 
 _QUESTIONS: Final = {
-    Question.AROUND: "What is around it?",
-    Question.DOWNSTREAM: "What lies downstream?",
-    Question.UPSTREAM: "What lies upstream?",
-    Question.IMPACT: "What loses its supply if it fails?",
-    Question.PATH: "What is the shortest path?",
-    Question.CYCLES: "Which cycles are there?",
-    Question.PARTS: "What are its parts?",
-    Question.NETWORK: "The whole network",
+    Question.AROUND: "Around it",
+    Question.DOWNSTREAM: "Downstream",
+    Question.UPSTREAM: "Upstream",
+    Question.IMPACT: "If it fails",
+    Question.PATH: "Shortest path",
+    Question.CYCLES: "Cycles",
+    Question.PARTS: "Parts list",
+    Question.NETWORK: "Whole network",
 }
 _FILES: Final = {Format.JSON: "JSON", Format.GRAPHML: "GraphML", Format.SVG: "SVG"}
 _BACKWARDS: Final = {
-    Question.PATH: ("Along the arrows", "In either direction"),
-    Question.PARTS: ("From whole to part", "From part to whole"),
+    Question.PATH: ("Forwards", "Either way"),
+    Question.PARTS: ("Whole to part", "Part to whole"),
 }
 _AROUND_STEPS: Final = 3
 _LISTED_MAX: Final = 100

@@ -216,7 +216,7 @@ def _remarks(plan: Map) -> list[str]:
         paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
         remarks = [f"{drawn}, placed by {phrases.listing(paths)}."]
     if plan.unplaced and not plan.cut:
-        remarks.append(f"Not drawn, for lack of a position: {words.count(plan.unplaced, 'twin')}.")
+        remarks.append(f"{words.count(plan.unplaced, 'other')} cannot be placed.")
     return remarks
 
 
