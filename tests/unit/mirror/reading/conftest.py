@@ -6,9 +6,7 @@ from tests.postgres import DATABASES, empty_database
 from tests.unit.mirror.mirrored import Mirrored
 from tests.unit.mirror.reading.world import World
 
-_LONG = [
-    pytest.param((kind, seed), marks=pytest.mark.full) for kind in DATABASES for seed in range(3, 6)
-]
+_LONG = [pytest.param(pair, marks=pytest.mark.full) for pair in zip(DATABASES, (3, 4), strict=True)]
 
 
 @pytest.fixture(

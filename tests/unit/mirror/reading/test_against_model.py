@@ -105,8 +105,8 @@ def test_pages_of_a_filtered_sorted_list_are_those_of_the_first_pages_height(
         assert [(t.id, t.model, t.owner, t.version, t.retired) for t in listed] == [
             (t.twin_id, t.model, t.owner, t.version, t.retired) for t in expected
         ], (reader, height, where, sign + path)
-        assert {t.id: repr(t.values[path].value) for t in listed if t.values} == {
-            twin_id: repr(part.value) for twin_id, part in parts.items() if part
+        assert {t.id: t.values[path].value for t in listed if t.values} == {
+            twin_id: part.value for twin_id, part in parts.items() if part
         }
 
 

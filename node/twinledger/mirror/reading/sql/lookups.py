@@ -131,7 +131,10 @@ class Moment:
         return query.correlate_except(change).scalar_subquery()
 
     def sample(self, twin_id: Sql, name: Sql | str, pick: Pick) -> Sql:
-        """Returns `pick` of the row in `samples` that counts at this moment, whoever reads."""
+        """Returns `pick` of the row in `samples` that counts at this moment, whoever reads.
+
+        It is as it was signed, so it can be an int where the series' record had the equal double.
+        """
         sample = alias(schema.samples, "sample")
         rows = Rows(sample, and_(sample.c.series == name, sample.c.height <= self.view.height))
         query = rows.of(twin_id, pick(sample))
