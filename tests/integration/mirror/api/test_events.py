@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
@@ -85,9 +86,15 @@ def test_a_cursor_whose_block_was_replaced_is_refused_also_in_an_open_stream(rig
             assert rig.refusal("/events", after=position.id) == (410, "CURSOR_CUT_OFF")
 
 
-def test_a_cursor_ahead_of_the_mirror_is_refused_for_now(rig: Rig, monkeypatch):
+def test_a_cursor_ahead_of_the_mirror_is_refused_for_now_and_after_a_recovery_for_good(
+    rig: Rig, monkeypatch
+):
     monkeypatch.setattr(events, "CATCHING_UP_S", 0.01)
-    assert rig.refusal("/events", after=f"999999:0:{'a' * 16}") == (400, "HEIGHT_NOT_REACHED")
+    ahead = f"999999:0:{'a' * 16}"
+    assert rig.refusal("/events", after=ahead) == (400, "HEIGHT_NOT_REACHED")
+    monkeypatch.setattr(events, "load_consortium", lambda _: SimpleNamespace(epoch=1))
+    until(lambda: rig.mirror.follower.progress.lag == 0, "the mirror to catch up")
+    assert rig.refusal("/events", after=ahead) == (410, "CURSOR_CUT_OFF")
 
 
 def test_a_stream_outlasts_a_database_that_is_down_for_a_moment(rig: Rig, monkeypatch):
