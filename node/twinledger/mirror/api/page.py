@@ -17,7 +17,7 @@ code, pre { font-size: .9em } pre { white-space: pre-wrap; margin: 0 }
 section { margin: 12px 0; padding: 14px 16px; background: #fff; border: 1px solid #dfe6e3;
   border-radius: 8px }
 section:target { border-color: #0f766e } section p { margin: 8px 0 }
-.row { display: grid; grid-template-columns: 2fr 2fr 5fr; gap: 0 12px; padding: 5px 0;
+.row { display: grid; grid-template-columns: 2fr 3fr 7fr; gap: 0 12px; padding: 5px 0;
   border-top: 1px solid #dfe6e3 }
 .row > * { min-width: 0; overflow-wrap: anywhere } .type { color: #5d6b66 }
 nav a { display: block; padding: 2px 0 } nav { columns: 2 22rem }
@@ -74,12 +74,17 @@ def _operation_rows(operation: Mapping[str, Any]) -> Iterator[str]:
     for name, body in bodies.items():
         if "content" in body:
             kinds = (
-                _type(each["schema"]) if media == "application/json" else escape(media)
+                _type(each["schema"]) if media == "application/json" else _media(media)
                 for media, each in body["content"].items()
             )
             yield _row(
                 name if name == "body" else f"→ {name}", ", ".join(kinds), body["description"]
             )
+
+
+def _media(media_type: str) -> str:
+    """Returns a short name, such as csv or parquet."""
+    return escape(re.split("[/.]", media_type)[-1])
 
 
 def _components(components: Mapping[str, Any]) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """Proofs through the mirror: valid offline, equal to the tables, no more than the node gives."""
 
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -189,6 +190,20 @@ def test_a_forged_table_is_never_called_proven(
     with rig.tampered(table, column, value, where.format(forged)):
         assert rig.refusal(url) == (500, "PROOF_DIFFERS")
     rig.get(url)
+
+
+def test_tables_that_were_forged_to_agree_with_each_other_still_contradict_the_proof(rig: Rig):
+    rig.write(
+        op.create_twin("p-agreed", set={"n": 1}), op.update_twin("p-agreed", increment={"n": 1})
+    )
+    twin, forgery = "twin_id = 'p-agreed'", {"number": 3, "json": "3"}
+    with ExitStack() as stack:
+        for table, where in (("properties", twin), ("changes", f"{twin} AND version = 2")):
+            for column, value in forgery.items():
+                stack.enter_context(rig.tampered(table, column, value, where))
+        assert rig.get("/twins/p-agreed/values/n")["value"] == 3
+        for path in ("/twins/p-agreed/values/n", "/twins/p-agreed"):
+            assert rig.refusal(path, proof="true") == (500, "PROOF_DIFFERS")
 
 
 def test_while_the_node_is_silent_answers_come_without_proofs(rig: Rig, monkeypatch):
