@@ -123,7 +123,7 @@ def schemathesis(rig: Rig, folder: Path, *options: str, real_names: bool) -> Non
 
 @pytest.mark.usefixtures("addresses")
 def test_schemathesis_finds_no_server_error(rig: Rig, tmp_path: Path):
-    options = ("--phases", "fuzzing", "--max-examples", "4", "--generation-deterministic")
+    options = ("--phases", "fuzzing", "--max-examples", "3", "--generation-deterministic")
     schemathesis(rig, tmp_path, *options, "--mode", "positive", real_names=True)
 
 

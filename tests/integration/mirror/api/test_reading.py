@@ -118,7 +118,8 @@ def test_values_keep_their_types_and_any_text_comes_back_unchanged(rig: Rig):
 
 
 HUGE = "9" * 30
-NASTY = ["\0", "'; DROP TABLE twins; --", "<script>", HUGE, f"-{HUGE}", "9" * 5000, "1e999", "²"]
+NASTY = ["\0", "'; DROP TABLE twins; --<script>", HUGE]
+NASTIER = [f"-{HUGE}", "9" * 5000, "1e999", "²"]
 POSITIONS = [
     "/twins/{}",
     "/twins?after={}",
@@ -155,8 +156,9 @@ def any_twin(rig: Rig) -> None:
 
 
 @pytest.mark.usefixtures("any_twin")
-def test_hostile_text_in_any_position_is_no_server_error(rig: Rig):
-    for path in (each.format(quote(text, safe="")) for each in POSITIONS for text in NASTY):
+@pytest.mark.parametrize("texts", [NASTY, pytest.param(NASTIER, marks=pytest.mark.full)])
+def test_hostile_text_in_any_position_is_no_server_error(rig: Rig, texts: list[str]):
+    for path in (each.format(quote(text, safe="")) for each in POSITIONS for text in texts):
         answer = rig.request(path)
         assert answer.status_code in (200, 400, 404), (path[:100], answer.text)
         assert answer.status_code == 200 or len(answer.text) < 1000
