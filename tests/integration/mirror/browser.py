@@ -70,7 +70,7 @@ def watched(page: Page) -> Iterator[Page]:
         yield page
     finally:
         page.close()
-    assert not faults
+    assert not faults, "\n".join(faults)
 
 
 def visit(page: Page, url: str) -> None:

@@ -251,6 +251,7 @@ def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_pa
             expect(page.get_by_role("alert")).to_contain_text("node is silent")
             page.get_by_role("button", name="Verify").click()
             expect(page.get_by_role("dialog")).to_contain_text("neither proven nor refuted")
+            page.close()  # or it would log that its mirror is gone
 
 
 @contextmanager
