@@ -83,7 +83,7 @@ def twin_link(twin_id: str, at: str = "") -> Tag:
 
 def block_link(height: int) -> Tag:
     """Adds `block 97` as a link."""
-    return link(f"block {height:,}", f"/blocks/{height}")
+    return link(f"block{_UNBROKEN}{height:,}", f"/blocks/{height}")
 
 
 def button(words: str, action: Callable[[], Any], classes: str = "button", **more: Any) -> Tag:

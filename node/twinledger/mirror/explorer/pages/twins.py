@@ -175,8 +175,7 @@ def _of_many_models(visit: Visit, listing: _Listing) -> None:
 def _first_value(
     visit: Visit, twin: ListedTwin, value: Value | None, cells: tuple[Tag, Tag, Tag]
 ) -> None:
-    if value is None:
-        cells[0].classes("note").write("none")
+    if value is None:  # it may have others than the candidates
         return
     with cells[0], elements.line():
         elements.text(f"{words.key(value.key)} ", "quiet")
