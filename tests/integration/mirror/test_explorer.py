@@ -305,3 +305,4 @@ def test_the_graph_answers_now_and_earlier_and_saves_its_answer(site, page):
     assert answer.json()["paths"] == [["hostile", "van-1"]]
     page.get_by_role("slider").press("Home")
     expect(page.locator("main p")).to_have_text("No twin lies upstream.")
+    expect(page.get_by_role("slider")).to_have_css("--part", "0")

@@ -17,7 +17,8 @@ _ROUND_STEPS_US: Final = (
     *(hours * HOUR_US for hours in (1, 3, 6, 12)),
 )
 _ON_INPUT: Final = """(event) => {
-    event.target.parentNode.style.setProperty("--part", event.target.value / event.target.max);
+    // Not on the parent, whose style Vue resets whenever the page changes.
+    event.target.style.setProperty("--part", event.target.value / event.target.max);
     emit(event.target.valueAsNumber);
 }"""
 _ON_PLAY: Final = """(event) => {

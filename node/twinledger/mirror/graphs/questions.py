@@ -156,7 +156,7 @@ def answer(
     if question is Question.NETWORK:
         return network(view, scope)
     if question is Question.CYCLES:
-        return cycles(view, twin_id, scope)
+        return cycles(view, twin_id or None, scope)
     if not twin_id:
         raise LedgerError(Code.BAD_REQUEST, "name the twin that the question is about")
     if question is Question.PARTS:
