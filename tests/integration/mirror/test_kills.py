@@ -77,6 +77,9 @@ class Storm:
         print("seed", seed := random.randrange(1 << 32))
         chance, end = random.Random(seed), time.monotonic() + STORM_S
         kills = (self.kill_mirror, self.kill_node, self.kill_database, self.kill_all)
+        for step in (self.outrun_mirror, self.writes, self.catch_up):
+            await step()
+        assert "copying" in [line["message"] for line in self.mirror.logged()]
         while time.monotonic() < end:
             await chance.choice([*kills, *kills, self.outrun_mirror])()
             # Often the next fault hits a mirror that is still catching up or copying.
