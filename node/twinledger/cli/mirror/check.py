@@ -49,9 +49,9 @@ class _Checked:
 def check_mirror(connection: Connection, files: Files, repair: bool, as_json: bool) -> None:
     """Checks every table of a mirror against a block that the members signed.
 
-    It recomputes the state root from the raw records, hashes every stored transaction, and derives
-    all other rows again. The mirror may run meanwhile, and its node may be down. It exits with 1
-    if anything differs, or if the mirror has no whole state yet.
+    It compares the raw records and every stored transaction with that block, and derives all other
+    rows again. The mirror may run meanwhile, and its node may be down. It exits with 1 if anything
+    differs, or if the mirror is still copying.
     """
     chain_id = connection.target.trusted.chain_id
     with closing(Database.open(files.database)) as database:
