@@ -44,6 +44,13 @@ class Timestamp:
         """Returns it in UTC; raises OverflowError outside the years 1 to 9999."""
         return EPOCH + timedelta(microseconds=self.us)
 
+    def in_calendar(self) -> datetime | None:
+        """Returns it in UTC, or None outside the years 1 to 9999."""
+        try:
+            return self.to_datetime()
+        except OverflowError:
+            return None
+
     def isoformat(self) -> str:
         """Returns it exactly, like ``2026-12-24T18:00:00Z``; raises as `to_datetime` does."""
         return self.to_datetime().isoformat().replace("+00:00", "Z")

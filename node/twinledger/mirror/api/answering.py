@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from http import HTTPStatus
@@ -15,11 +14,11 @@ from twinledger.ledger.json_form import to_json
 from twinledger.mirror.api.schemas import Schema, schema_of
 from twinledger.mirror.api.tables import Csv, Parquet
 from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.web.headers import file_name
 from twinledger.mirror.web.origins import is_encrypted
 
 JSON: Final = "application/json"
 BYTES: Final = "application/octet-stream"
-_FILE_STEM_MAX: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +91,7 @@ async def page_answer(request: Request, page: Page[Any]) -> Response:
 
 def attachment(stem: str, suffix: str) -> dict[str, str]:
     """Returns the header that makes a browser save an answer as a file."""
-    name = re.sub(r"[^A-Za-z0-9._-]+", "-", stem)[:_FILE_STEM_MAX]
-    return {"Content-Disposition": f'attachment; filename="{name}.{suffix}"'}
+    return {"Content-Disposition": f'attachment; filename="{file_name(stem, suffix)}"'}
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The asker behind a request, and the parameters that many routes share."""
+"""Runs a route's questions as its visitor, and declares the parameters that routes share."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -7,13 +7,12 @@ from typing import Annotated, Any, Final, TypeVar
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
 
-from twinledger.client.typed_times import block_time, parse_time, relative_time
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.client.typed_times import block_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import chain, filters
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, time_of
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web.visitors import identity_of, mirror_of
 
@@ -56,20 +55,6 @@ class Asking:
         if at is None or number is None or at.removeprefix("-").isdecimal():
             return number
         return await self.mirror.ask(self.identity, chain.height_at, block_time(at, number))
-
-
-def time_of(name: str, text: str | None) -> int | None:
-    """Returns the microseconds of a parameter that is a time, or raises BAD_REQUEST."""
-    if text is None:
-        return None
-    try:
-        time_us = relative_time(text) or parse_time(text)[0]
-    except (ValueError, OverflowError):
-        detail = f"{name}: {excerpt(text)} is not like 2027-03-01T08:00Z or now-2h; write + as %2B"
-        raise LedgerError(Code.BAD_REQUEST, detail) from None
-    if not INT_MIN <= time_us <= INT_MAX:
-        raise LedgerError(Code.BAD_REQUEST, f"{name}: it must fit in 64 bits")
-    return time_us
 
 
 async def _asking(request: Request) -> Asking:

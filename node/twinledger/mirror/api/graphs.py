@@ -5,7 +5,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.mirror.api.answering import attachment, describe
-from twinledger.mirror.api.asking import Asker, At, Time, time_of
+from twinledger.mirror.api.asking import Asker, At, Time
 from twinledger.mirror.graphs import formats, questions
 from twinledger.mirror.graphs.answers import (
     NAMES_MAX,
@@ -17,6 +17,7 @@ from twinledger.mirror.graphs.answers import (
     Scope,
 )
 from twinledger.mirror.graphs.formats import Format
+from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.view import View
 
 router: Final = APIRouter(tags=["Graph"])

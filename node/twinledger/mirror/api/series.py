@@ -17,12 +17,12 @@ from twinledger.mirror.api.asking import (
     To,
     TwinId,
     ValuePath,
-    time_of,
 )
 from twinledger.mirror.api.exporting import Format, ListWish, whole_answer
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.reading import proving, ranking, samples
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
+from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.checking.totals import totals_in

@@ -4,18 +4,17 @@ import io
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from enum import Enum, auto
 from functools import partial
 from operator import attrgetter
 from typing import IO, Any, Final, cast
 
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.json_form import value_to_json
 
 _FORMULA_STARTS: Final = tuple("=+-@\uff1d\uff0b\uff0d\uff20")
 """A spreadsheet runs a cell that begins so, even in quotes. The last four are full-width forms."""
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EXACT_DOUBLE_MAX: Final = 2**53
 
 
@@ -48,17 +47,12 @@ def fields(**kinds: Kind) -> tuple[Column, ...]:
 
 def time_columns(name: str, time_us: Callable[[Any], int | None]) -> tuple[Column, Column]:
     """Returns a time's columns: NAME, which is empty beyond the calendar, and the exact NAME_us."""
-    return (
-        Column(name, Kind.TIME, lambda item: _in_calendar(time_us(item))),
-        Column(f"{name}_us", Kind.INTEGER, time_us),
-    )
 
+    def time(item: Any) -> datetime | None:
+        us = time_us(item)
+        return None if us is None else Timestamp(us).in_calendar()
 
-def _in_calendar(time_us: int | None) -> datetime | None:
-    try:
-        return None if time_us is None else _EPOCH + timedelta(microseconds=time_us)
-    except OverflowError:
-        return None
+    return Column(name, Kind.TIME, time), Column(f"{name}_us", Kind.INTEGER, time_us)
 
 
 def _as_text(value: CanonicalValue) -> str:

@@ -18,7 +18,6 @@ from twinledger.mirror.api.asking import (
     Time,
     TwinId,
     ValuePath,
-    time_of,
 )
 from twinledger.mirror.api.exporting import ListWish
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
@@ -32,6 +31,7 @@ from twinledger.mirror.reading.answers import (
     TwinDetail,
     Value,
 )
+from twinledger.mirror.reading.filters import time_of
 
 router: Final = APIRouter(tags=["Twins"])
 
@@ -117,8 +117,7 @@ async def get_value(
     """
     keys = filters.keys_of(path)
     whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
-    by_key = {each.key: each for each in (*whole.properties, *(s.last for s in whole.series))}
-    value = next((by_key[key] for key in keys if key in by_key), None)
+    value = next(filter(None, map(whole.values.get, keys)), None)
     if value is None:
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
 

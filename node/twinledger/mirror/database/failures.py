@@ -67,6 +67,11 @@ def typed_errors(database_name: str) -> Iterator[None]:
         raise LedgerError(code, f"{database_name}: {reason}") from None
 
 
+def is_database_failure(error: BaseException) -> bool:
+    """Returns whether the database has failed, and not the data that it was given."""
+    return isinstance(error, LedgerError) and error.code.startswith("DATABASE_")
+
+
 def file_error(database_name: str, error: OSError) -> LedgerError:
     """Returns the error for a failure to create or lock SQLite's file."""
     code = _FILES.get(error.errno or 0, Code.DATABASE_UNAVAILABLE)

@@ -14,7 +14,7 @@ from sqlalchemy import Connection, Executable, Table
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME
 from twinledger.mirror.database.schema import Values
 
@@ -79,7 +79,7 @@ class Findings:
         try:
             yield
         except (LedgerError, DecodeError, ValueError, TypeError, LookupError) as error:
-            if isinstance(error, LedgerError) and error.code.startswith("DATABASE_"):
+            if is_database_failure(error):
                 raise
             self.add(table.name, key, "is not readable")
 

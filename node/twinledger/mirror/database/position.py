@@ -1,4 +1,4 @@
-"""Whose database it is, and how far it has come."""
+"""Reads a database's chain id, the version of its tables, and its newest block."""
 
 from dataclasses import dataclass
 
@@ -47,12 +47,6 @@ def read_position(connection: Connection) -> Position:
     return Position(
         row.height, header, row.history_from, row.changes_complete, row.checkpoint, row.proof
     )
-
-
-def read_header(connection: Connection, height: int) -> BlockHeader | None:
-    """Returns a block's header, or None if the database does not have it."""
-    raw = connection.scalar(select(schema.blocks.c.header).where(schema.blocks.c.height == height))
-    return None if raw is None else _decode_header(raw)
 
 
 def _decode_header(raw: bytes) -> BlockHeader:

@@ -30,6 +30,9 @@ from sqlalchemy import (
 VERSION: Final = 1
 """Raise it with every change of the tables."""
 
+TEXT_PREFIX: Final = 64
+"""The characters of a text that are indexed, and by which texts are sorted."""
+
 metadata: Final = MetaData()
 
 Values: TypeAlias = tuple[Any, ...]
@@ -76,7 +79,7 @@ def _origin(*, may_be_unknown: bool = False) -> tuple[Column[Any], ...]:
 def _by_text(name: str, *leading: str) -> Index:
     """Returns an index of texts. It has only their beginnings: PostgreSQL refuses long entries."""
     has_text = text("text IS NOT NULL")
-    beginning = text("substr(text, 1, 64)")
+    beginning = text(f"substr(text, 1, {TEXT_PREFIX})")
     return Index(
         name, *leading, beginning, "twin_id", sqlite_where=has_text, postgresql_where=has_text
     )

@@ -19,9 +19,9 @@ from twinledger.mirror.database import bulk, schema, state_tables, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.changes import ChangeRows, Writes
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
-from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.history_rows import HistoryRows
-from twinledger.mirror.database.position import Position, identify, read_header, read_position
+from twinledger.mirror.database.position import Position, identify, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
@@ -80,11 +80,6 @@ class Writer:
                 raise
         with self._transaction() as connection:  # a new connection notices an emptied database
             return read_position(connection)
-
-    def header(self, height: int) -> BlockHeader | None:
-        """Returns a block's header, or None if the database does not have it."""
-        with self._transaction() as connection:
-            return read_header(connection, height)
 
     def append(
         self,
@@ -179,7 +174,7 @@ class Writer:
                     yield connection
                 self._shorten_wal(connection)
         except LedgerError as error:
-            if error.code.startswith("DATABASE_"):
+            if is_database_failure(error):
                 self.close()
             raise
 
@@ -340,7 +335,7 @@ def _refusing_bad_records() -> Iterator[None]:
     try:
         yield
     except LedgerError as error:
-        if error.code.startswith("DATABASE_"):
+        if is_database_failure(error):
             raise
         raise LedgerError(Code.STATE_MISMATCH, error.detail) from None
     except ValueError:

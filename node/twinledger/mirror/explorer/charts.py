@@ -5,11 +5,12 @@ from typing import Any, Final
 
 from nicegui import ui
 
+from twinledger.ledger.canonical import Timestamp
+
 DATA_COLOUR: Final = "#2b6a94"
 """Not the accent, which means proven."""
 GREY: Final = "#5d6b66"
 _LINE_COLOUR: Final = "#e9eeec"
-_CALENDAR_MS: Final = 253_402_300_800_000
 _LARGEST: Final = 1e300
 """ECharts cannot lay out an axis whose length overflows."""
 _DOTS_MAX: Final = 24
@@ -67,7 +68,7 @@ class TimeChart:
 
 
 def _in_calendar(time_us: int) -> bool:
-    return abs(time_us // 1000) < _CALENDAR_MS
+    return Timestamp(time_us).in_calendar() is not None
 
 
 def _options(*, bare: bool, bars: bool) -> dict[str, Any]:

@@ -13,9 +13,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.reading import proving, samples
-from twinledger.mirror.reading.answers import Link, RankedTwin, Value
+from twinledger.mirror.reading.answers import Link, RankedTwin, Value, is_series
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.twins.access_rules import TELEMETRY
 
 Arguments = ParamSpec("Arguments")
 
@@ -41,11 +40,6 @@ class Claim(NamedTuple):
     file_stem: str
     check: Callable[[], Awaitable[Checked]]
     stressed: str = ""
-
-
-def is_series(key: str) -> bool:
-    """Returns whether a key names a series of samples."""
-    return key.startswith(f"{TELEMETRY}/")
 
 
 def _by(
@@ -85,8 +79,7 @@ async def _check_unversioned(visit: Visit, twin_id: str, value: Value) -> Checke
 def of_link(visit: Visit, link: Link) -> Claim:
     """Returns the claim that a relationship exists."""
     subject = f"{link.source_id} {words.relationship(link.name)} {link.target_id}."
-    key = f"relationship/{link.name}/{link.target_id}"
-    check = _by(visit, proving.prove_value, link.source_id, key, link.version)
+    check = _by(visit, proving.prove_value, link.source_id, link.key, link.version)
     return Claim(subject, f"{link.source_id}-{link.name}", check)
 
 

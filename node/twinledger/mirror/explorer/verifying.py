@@ -1,6 +1,5 @@
 """Verify: gets a proof, checks it, and says in sentences what it proves and what it does not."""
 
-import re
 from typing import Final
 
 from nicegui import ui
@@ -13,11 +12,11 @@ from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.claims import Checked, Claim
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.web.headers import file_name
 
 _SENTENCES_MAX: Final = 6
 _SENTENCE_MAX: Final = 1_000
 _LIMITS_STATED: Final = 2
-_NAME_MAX: Final = 100
 
 
 def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "button") -> Tag:
@@ -102,8 +101,8 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
 
 def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
     """Adds the two buttons: keep the file, or check it yourself."""
-    file_name = re.sub(r"[^A-Za-z0-9._-]+", "-", claim.file_stem)[:_NAME_MAX] + ".proof"
-    command = Step.VERIFY.command(proof_file=file_name, chain_id=proof.proven.chain_id.hex())
+    name = file_name(claim.file_stem, "proof")
+    command = Step.VERIFY.command(proof_file=name, chain_id=proof.proven.chain_id.hex())
 
     def toggle() -> None:
         steps.set_visibility(not steps.visible)
@@ -112,7 +111,7 @@ def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
     if not whole:
         elements.note("The file proves more than is shown here; checking it yourself prints all.")
     with elements.line(classes="beside"):
-        elements.button("Save as file", lambda: ui.download.content(proof.raw, file_name))
+        elements.button("Save as file", lambda: ui.download.content(proof.raw, name))
         opener = elements.button("Check it yourself", toggle, aria_expanded=False)
     with elements.line(classes="stack close") as steps:
         elements.line("Save the file, and run this in its folder. It needs no network.")

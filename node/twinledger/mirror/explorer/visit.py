@@ -15,6 +15,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.visitors import identity_of, mirror_of
 
@@ -76,7 +77,7 @@ class Visit:
 
     def time(self, name: str = "at") -> int | None:
         """Returns a parameter as a time, or None without it. Raises BAD_REQUEST."""
-        return words.parse_time(self.parameter(name)) if self.parameter(name) else None
+        return time_of(name, self.parameter(name) or None)
 
     def number(self, name: str) -> int | None:
         """Returns a part of the path or a parameter as a count, or None. Raises BAD_REQUEST."""

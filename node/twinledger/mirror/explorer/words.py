@@ -10,10 +10,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from twinledger.client.wire import microseconds
-from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer import units
 from twinledger.proofs.wording import phrases
 
@@ -124,7 +122,7 @@ def age(time_us: int, present_us: int) -> str:
 
 def day(time_us: int) -> str:
     """Returns `2 Jun`, with the year unless it is this one."""
-    date, today = _calendar(time_us), datetime.now(UTC)
+    date, today = Timestamp(time_us).in_calendar(), datetime.now(UTC)
     if date is None:
         return "beyond the calendar"
     day_number, month, year = phrases.day(time_us).split()
@@ -133,7 +131,7 @@ def day(time_us: int) -> str:
 
 def clock(time_us: int, *, seconds: bool = False) -> str:
     """Returns `21:00`, for where the day and the zone stand nearby."""
-    date = _calendar(time_us)
+    date = Timestamp(time_us).in_calendar()
     return "" if date is None else date.strftime("%H:%M:%S" if seconds else "%H:%M")
 
 
@@ -151,28 +149,7 @@ def period(from_us: int, to_us: int) -> str:
 
 
 def time_parameter(time_us: int) -> str:
-    """Returns a time for an address, as `parse_time` reads it."""
-    return str(time_us) if _calendar(time_us) is None else Timestamp(time_us).isoformat()
-
-
-def parse_time(text: str) -> int:
-    """Reads a time in ISO 8601, in UTC unless it has a zone, or microseconds since 1970.
-
-    Raises:
-        LedgerError: BAD_REQUEST.
-    """
-    try:
-        if text.removeprefix("-").isdecimal() and abs(int(text)) <= INT_MAX:
-            return int(text)
-        date = datetime.fromisoformat(text)
-        return microseconds(date if date.tzinfo else date.replace(tzinfo=UTC))
-    except (ValueError, OverflowError):
-        detail = f"{excerpt(text)} is not a time like 2026-06-02T21:00"
-        raise LedgerError(Code.BAD_REQUEST, detail) from None
-
-
-def _calendar(time_us: int) -> datetime | None:
-    try:
-        return Timestamp(time_us).to_datetime()
-    except OverflowError:
-        return None
+    """Returns a time for an address, as `filters.time_of` reads it."""
+    return (
+        str(time_us) if Timestamp(time_us).in_calendar() is None else Timestamp(time_us).isoformat()
+    )

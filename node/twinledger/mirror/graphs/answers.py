@@ -52,7 +52,7 @@ class Cut(StrEnum):
 
     @property
     def sentence(self) -> str:
-        """What it means for the answer, and what to do."""
+        """Its consequence for the answer, and the remedy."""
         return _CUT_SENTENCES[self]
 
 
@@ -66,7 +66,7 @@ _CUT_SENTENCES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """Which relationships a question follows, and how far.
+    """The relationships that a question follows, and its limits.
 
     Attributes:
         names: Follow only relationships of these names; empty for all.
@@ -147,7 +147,7 @@ class Graph:
     @property
     def file_stem(self) -> str:
         """A name for its files, without an ending."""
-        return "-".join(filter(None, (self.question, self.twin_id))).replace(":", "-")
+        return "-".join(filter(None, (self.question, self.twin_id)))
 
     @property
     def others(self) -> tuple[TracedTwin, ...]:

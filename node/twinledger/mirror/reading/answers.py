@@ -6,17 +6,26 @@ A *key* names one part of a twin, as in access rules: ``reported/PATH``, ``desir
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
 from twinledger.twins.records import Origin
 
 Item_co = TypeVar("Item_co", covariant=True)
+
+SERIES_PREFIX: Final = f"{TELEMETRY}/"
+RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"
+
+
+def is_series(key: str) -> bool:
+    """Returns whether a key names a series."""
+    return key.startswith(SERIES_PREFIX)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,10 +100,6 @@ class Point:
     time_us: int
     version: int | None
 
-    def to_json(self) -> Any:
-        """Returns its JSON form, in which the value keeps its type."""
-        return record_to_json(self, value=value_to_json(self.value))
-
 
 @dataclass(frozen=True, slots=True)
 class SeriesSummary:
@@ -115,6 +120,11 @@ class Link:
     target_id: str
     version: int | None
     origin: Origin
+
+    @property
+    def key(self) -> str:
+        """Its key among the parts of its source."""
+        return f"{RELATIONSHIP_PREFIX}{self.name}/{self.target_id}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +162,11 @@ class TwinDetail:
     partial: bool
     height: int
     time_us: int | None
+
+    @property
+    def values(self) -> dict[str, Value]:
+        """The last sample of each series, then the properties, by key."""
+        return {each.key: each for each in (*(s.last for s in self.series), *self.properties)}
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import author_names
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
@@ -149,7 +150,7 @@ def changed_leaf(change: Row[Any]) -> Leaf | None:
     """Returns what a row of `changes` says; raises PRUNED if the mirror does not know the value."""
     if change.removed:
         return None
-    if change.key.encode().startswith(state_kinds.RELATIONSHIP.prefix):
+    if change.key.startswith(RELATIONSHIP_PREFIX):
         return Leaf(encode(None), values.origin_of(change))
     if change.json is None:
         raise LedgerError(Code.PRUNED, "the mirror lacks the blocks from which that value follows")
@@ -171,7 +172,7 @@ def _value_in(row: Row[Any], key: str) -> CanonicalValue:
 
 def version_of(view: View, twin_id: str, key: str) -> int | None:
     """Returns the version that wrote a key's current value; None if the mirror does not know."""
-    if key.encode().startswith(state_kinds.SERIES.prefix):
+    if is_series(key):
         samples = select(_SAMPLES.version).filter_by(twin_id=twin_id, series=key.partition("/")[2])
         last = view.row(samples.order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc()).limit(1))
         return None if last is None else last.version
@@ -306,7 +307,7 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
     )
     stored = {each.key: Leaf(encode(each.value), each.origin) for each in twin.properties}
     for link in twin.outgoing:
-        stored[f"relationship/{link.name}/{link.target_id}"] = Leaf(encode(None), link.origin)
+        stored[link.key] = Leaf(encode(None), link.origin)
     for series in twin.series:
         span = (series.count, series.earliest_us, series.last.time_us)
         stored[series.last.key] = Leaf(encode(series.last.value), None, span)

@@ -15,16 +15,17 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import Link, SeriesSummary, TwinDetail, Value
-from twinledger.mirror.reading.sql import fetching, rights
-from twinledger.mirror.reading.sql.aliases import alias
-from twinledger.mirror.reading.sql.lookups import (
+from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
-    Moment,
-    Rows,
-    logged_keys,
+    Link,
+    SeriesSummary,
+    TwinDetail,
+    Value,
 )
+from twinledger.mirror.reading.sql import fetching, rights
+from twinledger.mirror.reading.sql.aliases import alias
+from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.twins.commands import Command
 from twinledger.twins.records import TwinRecord
@@ -101,7 +102,7 @@ def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
 
 
 def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
-    """Yields a twin's properties, last samples and relationships, whoever reads."""
+    """Yields a twin's properties, last samples and relationships, ignoring rights."""
     series, properties = alias(schema.series, "parts"), alias(schema.properties, "parts")
     pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
     if moment.from_history:

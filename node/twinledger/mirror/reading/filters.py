@@ -1,4 +1,4 @@
-"""Reads filters on twins, from a URL's parameters or from a search box.
+"""Reads times and filters on twins, from a URL's parameters or from a search box.
 
     model=M  owner=O  retired=true  id=TEXT     the twin's own fields; `id` is a part of the id
     PATH=V   PATH.OPERATOR=V                    its values
@@ -15,7 +15,9 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from twinledger.client.typed_times import parse_time, relative_time
 from twinledger.ledger import json_form, names
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import Section
@@ -127,6 +129,20 @@ def search_terms(text: str) -> list[tuple[str, str]]:
 def parse_search(text: str) -> Filter:
     """Reads the text of a search box (see `search_terms`), or raises BAD_FILTER."""
     return parse(search_terms(text))
+
+
+def time_of(name: str, text: str | None) -> int | None:
+    """Returns the microseconds of the parameter `name`, if it is given. Raises BAD_REQUEST."""
+    if text is None:
+        return None
+    try:
+        time_us = relative_time(text) or parse_time(text)[0]
+    except (ValueError, OverflowError):
+        detail = f"{name}: {excerpt(text)} is not like 2027-03-01T08:00Z or now-2h; write + as %2B"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+    if not INT_MIN <= time_us <= INT_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"{name}: it must fit in 64 bits")
+    return time_us
 
 
 def _with_field(before: Filter, name: str, text: str) -> Filter:

@@ -16,11 +16,17 @@ from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import HistoryEntry, Page, UpdateBatch, ValueChange
+from twinledger.mirror.reading.answers import (
+    RELATIONSHIP_PREFIX,
+    HistoryEntry,
+    Page,
+    UpdateBatch,
+    ValueChange,
+)
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import RELATIONSHIP_PREFIX, clamped, logged_keys
+from twinledger.mirror.reading.sql.lookups import clamped, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of

@@ -1,4 +1,4 @@
-"""Which models, quantities and times there are, for menus and sliders.
+"""Lists the models, quantities and times in use, for menus and sliders.
 
 They describe the newest height. In a large ledger they are taken from the first twins of each
 model, by id: enough for a menu, and any other path or time can still be asked for by name.
@@ -13,12 +13,11 @@ from sqlalchemy import FromClause, Select, func, select
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import chain
-from twinledger.mirror.reading.answers import ModelInUse, Quantity, Span
+from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import Models, link_key
-from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 

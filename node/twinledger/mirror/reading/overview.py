@@ -14,13 +14,13 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import chain, consortium
+from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.chain import BlockSummary
 from twinledger.mirror.reading.menus import twins_by_model
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.fetching import link_key
-from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
 

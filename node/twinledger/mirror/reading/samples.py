@@ -15,12 +15,20 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import Bucket, Chart, Page, Reporters, Sample, Span
+from twinledger.mirror.reading.answers import (
+    Bucket,
+    Chart,
+    Page,
+    Reporters,
+    Sample,
+    Span,
+    is_series,
+)
 from twinledger.mirror.reading.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.sql.lookups import Moment, Rows, is_series
+from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
@@ -142,18 +150,8 @@ def chart(
     return Chart(twin_id, key, unit, every_us, ordered, view.height)
 
 
-def reporters(
-    view: View, twin_id: str, path: str, *, from_us: int | None = None, to_us: int | None = None
-) -> Reporters:
-    """Returns the authors of the values in a period."""
-    key = _readable_key(view, view.twin(twin_id), path)
-    if key is None:
-        return Reporters((), complete=True)
-    return reporters_in(view, twin_id, key, Period.of(from_us, to_us))
-
-
 def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporters:
-    """Returns the authors of a key's values in a period, whoever reads."""
+    """Returns the authors of a key's values in a period, ignoring rights."""
     rows, update = Rows.logged(view, key), alias(schema.updates, "reporters_in")
     time_us = rows.table.c.time_us
     source = rows.table.c.version if is_series(key) else rows.table.c.authors
@@ -170,7 +168,7 @@ def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporter
 
 
 def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
-    """Returns the first and last time of a key's values in a period, whoever reads."""
+    """Returns the first and last time of a key's values in a period, ignoring rights."""
     rows = Rows.logged(view, key)
     time_us = rows.table.c.time_us
     times = rows.of(twin_id, time_us).where(period.includes(time_us)).limit(1)

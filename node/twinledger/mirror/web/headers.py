@@ -1,5 +1,6 @@
 """The headers that tell a browser what an answer of the mirror may do."""
 
+import re
 from typing import Final
 
 from starlette.datastructures import MutableHeaders
@@ -8,6 +9,7 @@ from starlette.types import Message
 
 from twinledger.mirror.web.pages import is_page
 
+_FILE_STEM_MAX: Final = 100
 _NOTHING: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
 _PLAIN_POLICY: Final = f"{_NOTHING}; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
 """For everything but the explorer's pages: no script runs, and nothing is loaded."""
@@ -42,3 +44,8 @@ def secure(start: Message, request: HTTPConnection) -> None:
     headers["Content-Security-Policy"] = (
         _EXPLORER_POLICY if is_page(request.scope) else _PLAIN_POLICY
     )
+
+
+def file_name(stem: str, suffix: str) -> str:
+    """Returns a download's name that is safe in a header, a shell and any file system."""
+    return f"{re.sub(r'[^A-Za-z0-9._-]+', '-', stem)[:_FILE_STEM_MAX]}.{suffix}"

@@ -1,4 +1,4 @@
-"""Where the mirror listens, and whether it demands TLS and a login there."""
+"""The web server's address, and whether it demands TLS and a login there."""
 
 import re
 import socket

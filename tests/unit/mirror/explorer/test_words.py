@@ -8,6 +8,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.slider import round_step_us
 from twinledger.mirror.explorer.words import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.mirror.reading.filters import time_of
 
 JUNE_2_2025_US = 1_748_822_400 * SECOND_US
 
@@ -75,18 +76,18 @@ def test_an_age_has_its_largest_unit(ago_us, text):
 
 @pytest.mark.parametrize("time_us", [0, -1, JUNE_2_2025_US + 1, INT_MAX])
 def test_a_time_in_an_address_is_read_back_exactly(time_us):
-    assert words.parse_time(words.time_parameter(time_us)) == time_us
+    assert time_of("at", words.time_parameter(time_us)) == time_us
 
 
 def test_a_time_without_a_zone_is_in_utc():
-    assert words.parse_time("2025-06-02T00:00") == JUNE_2_2025_US
-    assert words.parse_time("2025-06-02T02:00+02:00") == JUNE_2_2025_US
+    assert time_of("at", "2025-06-02T00:00") == JUNE_2_2025_US
+    assert time_of("at", "2025-06-02T02:00+02:00") == JUNE_2_2025_US
 
 
 @pytest.mark.parametrize("text", ["soon", "10000-01-01", "9" * 19, "9" * 5000])
 def test_anything_else_is_no_time(text):
     with pytest.raises(LedgerError) as refusal:
-        words.parse_time(text)
+        time_of("at", text)
     assert refusal.value.code is Code.BAD_REQUEST
 
 

@@ -199,9 +199,7 @@ def test_a_hidden_twin_is_refused_like_a_missing_one_by_every_question(world: Wo
         pair for pair in product(READERS, TWINS) if not world.visibility(pair[0]).knows(pair[1])
     )
     questions: list[Any] = [twins.get, history.of_twin, menus.span]
-    questions += [
-        partial(each, path="flow") for each in (samples.page, samples.chart, samples.reporters)
-    ]
+    questions += [partial(each, path="flow") for each in (samples.page, samples.chart)]
     with world.view(reader) as view:
         for question in questions:
             with pytest.raises(LedgerError) as refusal:
@@ -280,9 +278,7 @@ def test_samples_their_buckets_and_their_authors_are_those_that_were_recorded(wo
         with world.view(reader, height) as view:
             listed = walk(samples.page, view, twin_id, key, limit=3, **bounds)
             chart = samples.chart(view, twin_id, key, every_us=every_us, **bounds)
-            authors = samples.reporters(view, twin_id, key, **bounds).authors
         assert [(s.time_us, s.value, s.version, s.authors) for s in listed] == rows
-        assert set(authors) == {author for row in rows for author in row[3]}
         buckets: dict[int, list[float]] = {}
         for time_us, value, *_ in rows:
             if is_number(value):

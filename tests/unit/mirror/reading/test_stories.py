@@ -254,7 +254,7 @@ def test_a_chart_has_at_most_its_points_and_refuses_too_many_buckets(
             )
         with refused(Code.BAD_REQUEST):
             samples.chart(view, "p", "flow", every_us=samples.parse_every("5m"), points=1)
-        assert not samples.reporters(view, "p", "flow").complete
+        assert not ranking.rank(view, "flow").twins[0].reporters.complete
 
 
 def test_a_mirror_without_the_old_bodies_answers_from_the_state_and_says_what_it_lacks(tmp_path):

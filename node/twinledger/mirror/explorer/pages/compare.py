@@ -9,7 +9,7 @@ from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.words import DAY_US, HOUR_US
 from twinledger.mirror.reading import filters, ranking
-from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking
+from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
 from twinledger.mirror.reading.ranking import Statistic
 
 _LISTED: Final = 20
@@ -52,7 +52,7 @@ class _Question(NamedTuple):
 
 
 def _is_rate(quantity: Quantity) -> bool:
-    return claims.is_series(quantity.key) and units.amount_of(quantity.unit) is not None
+    return is_series(quantity.key) and units.amount_of(quantity.unit) is not None
 
 
 def _question(visit: Visit, quantities: list[Quantity]) -> _Question:
@@ -185,7 +185,7 @@ def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> N
             readings = words.count(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
         with elements.line(classes="beside"):
-            if claims.is_series(twin.key):
+            if is_series(twin.key):
                 claim = claims.of_totals(visit, twin, *period)
                 verifying.button(visit, claim, "Verify the figure")
             verifying.button(visit, claims.of_reporter(visit, twin), "Verify who reported it")
@@ -204,7 +204,7 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
                 elements.twin_link(twin.id)
             with cell(), elements.line():
                 elements.text(words.value(figure, unit), "value")
-                if claims.is_series(twin.key):
+                if is_series(twin.key):
                     claim = claims.of_totals(visit, twin, question.from_us, question.to_us)
                     verifying.button(visit, claim, classes="button slight")
             with cell():

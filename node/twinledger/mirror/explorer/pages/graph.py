@@ -16,6 +16,7 @@ from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
 from twinledger.mirror.graphs.formats import Format
 from twinledger.mirror.reading import menus
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.headers import file_name
 
 _QUESTIONS: Final = {
     Question.AROUND: "Around it",
@@ -148,7 +149,7 @@ def _draw(visit: Visit, answer: tuple[Graph, str, list[str]]) -> None:
 
 async def _save(visit: Visit, graph: Graph, form: Format) -> None:
     content = await visit.ask(lambda _view: formats.written(graph, form))
-    ui.download.content(content, f"{graph.file_stem}.{form}", form.media_type)
+    ui.download.content(content, file_name(graph.file_stem, form), form.media_type)
 
 
 def _sentence(graph: Graph, target_id: str) -> str:

@@ -11,7 +11,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.map_canvas import MapCanvas, Reading
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.graphs import coordinates, maps
+from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.maps import Map, Scale
 from twinledger.mirror.reading import filters, samples, twins
 from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
@@ -295,5 +295,4 @@ def _value_of(
 
 
 def _numbers_of(twin: TwinDetail) -> dict[str, Value]:
-    values = (*(series.last for series in twin.series), *twin.properties)
-    return {each.key: each for each in values if coordinates.number_in(each.value) is not None}
+    return {key: each for key, each in twin.values.items() if words.is_number(each.value)}

@@ -25,11 +25,11 @@ from twinledger.mirror.reading import chain, consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary
 from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.mirror.reading.overview import CERTIFICATE_ALARM_US
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 
 _PAGE: Final = 25
-_RENEW_US: Final = 30 * words.DAY_US
 
 
 def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
@@ -64,14 +64,17 @@ def _standing(visit: Visit, node: Node) -> str:
         ", its key is disqualified": node.disqualified,
     }
     standing = "".join(remark for remark, applies in remarks.items() if applies)
-    if node.certificates and _expiry_us(node) < now_us + _RENEW_US:
+    if node.certificates and _expiry_us(node) < now_us + CERTIFICATE_ALARM_US:
         verb = "ends" if _expiry_us(node) > now_us else "ended"
         standing += f", certificate {verb} {words.age(_expiry_us(node), now_us)}"
     return standing
 
 
 def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
-    if any(n.certificates and _expiry_us(n) < words.now_us() + _RENEW_US for n in member.nodes):
+    if any(
+        n.certificates and _expiry_us(n) < words.now_us() + CERTIFICATE_ALARM_US
+        for n in member.nodes
+    ):
         elements.badge("renew", "attention")
     if member.name in newest.certified_by:
         elements.badge("signed", "proven")

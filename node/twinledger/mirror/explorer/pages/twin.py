@@ -13,7 +13,7 @@ from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import chain, consortium, history, menus, twins
-from twinledger.mirror.reading.answers import Span, TwinDetail, Value
+from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.view import View
 
 _CHARTS_MAX: Final = 3
@@ -47,8 +47,8 @@ def _history(
 
 def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
     """Returns the values with a chart: the chosen one and the first series, or else the newest."""
-    numbers = [each for each in twin_cards.values_of(twin) if words.is_number(each.value)]
-    series = [each for each in numbers if claims.is_series(each.key) and each.key != chosen]
+    numbers = [each for each in twin.values.values() if words.is_number(each.value)]
+    series = [each for each in numbers if is_series(each.key) and each.key != chosen]
     charted = [each for each in numbers if each.key == chosen] + series
     changed = [each for each in numbers if each.version != 1]
     return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
@@ -110,7 +110,7 @@ class _TwinPage:
         if self._proving:
             self._proving.cancel()
         self._proof.clear()
-        if value := twin_cards.value_at(self._twin, self._main_key):
+        if self._twin and (value := self._twin.values.get(self._main_key)):
             with self._proof:
                 elements.loading("the proof, and checking it")
             rest_s = _SETTLED_S if self._proving else 0

@@ -12,7 +12,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.graphs import questions
 from twinledger.mirror.graphs.answers import Graph, Scope
-from twinledger.mirror.reading.answers import Link, TwinDetail, Value
+from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.access_rules import Effect, Rule
@@ -26,16 +26,6 @@ _RULES_MAX: Final = 10
 _TRACED_MAX: Final = 1_000
 
 
-def values_of(twin: TwinDetail) -> list[Value]:
-    """Returns the last sample of each series, then the properties."""
-    return [*(each.last for each in twin.series), *twin.properties]
-
-
-def value_at(twin: TwinDetail | None, key: str) -> Value | None:
-    """Returns the value with a key, or None."""
-    return next((each for each in values_of(twin) if each.key == key), None) if twin else None
-
-
 def without_height(twin: TwinDetail) -> TwinDetail:
     """Returns a twin that compares equal as long as it has not changed itself."""
     return replace(twin, height=0, policy=replace(twin.policy, height=0))
@@ -44,11 +34,11 @@ def without_height(twin: TwinDetail) -> TwinDetail:
 def values(visit: Visit, twin: TwinDetail, charted: Collection[str]) -> None:
     """Adds the values, each with its author, both clocks and Verify."""
     wanted = visit.parameter("values")
-    matching = [each for each in values_of(twin) if wanted.lower() in each.key.lower()]
+    matching = [each for key, each in twin.values.items() if wanted.lower() in key.lower()]
     with elements.card("Values", "you may read only some" if twin.partial else ""):
         if wanted or len(matching) > _VALUES_MAX:
             with elements.form(f"/twins/{twin.id}"):
-                elements.field(f"Search among {len(values_of(twin)):,}", "values", wanted, "search")
+                elements.field(f"Search among {len(twin.values):,}", "values", wanted, "search")
         if not matching:
             elements.empty("It has no values that you may read.")
             return
@@ -84,7 +74,7 @@ def _content(value: Value) -> None:
 
 def _clocks(value: Value) -> None:
     origin = value.origin
-    stated = claims.is_series(value.key) or origin.observed_at_us is not None
+    stated = is_series(value.key) or origin.observed_at_us is not None
     observed = f"observed {words.moment(value.time_us)}, " if stated else ""
     with elements.note(f"by {words.authors(origin.authors)}"), elements.line(observed):
         recorded = f"recorded {words.moment(origin.block_time_us)}"

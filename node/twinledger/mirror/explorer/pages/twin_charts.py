@@ -6,11 +6,10 @@ from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.charts import TimeChart
-from twinledger.mirror.explorer.pages import twin_cards
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.words import DAY_US, HOUR_US
 from twinledger.mirror.reading import samples
-from twinledger.mirror.reading.answers import Chart, TwinDetail, Value
+from twinledger.mirror.reading.answers import Chart, TwinDetail, Value, is_series
 
 _LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
 _GAP: Final = 5
@@ -35,7 +34,7 @@ class ValueChart:
         self._value: Value | None = newest
         self._at_us: int | None = None
         self._loaded: tuple[object, Chart] | None = None
-        self._series = claims.is_series(self.key)
+        self._series = is_series(self.key)
         self._length = visit.parameter("range")
         if self._length not in _LENGTHS_US:
             self._length = "24 h" if self._series else "All"
@@ -49,7 +48,7 @@ class ValueChart:
 
     async def show(self, twin: TwinDetail | None, at_us: int | None) -> None:
         """Shows the twin as it was at a time; None is now."""
-        self._value, self._at_us = twin_cards.value_at(twin, self.key), at_us
+        self._value, self._at_us = twin.values.get(self.key) if twin else None, at_us
         if at_us is None and self._value:
             self._newest = self._value
         await self._figure.reload()

@@ -10,9 +10,15 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import consortium, filters, menus, twins
-from twinledger.mirror.reading.answers import ListedTwin, ModelInUse, Page, Quantity, Value
+from twinledger.mirror.reading.answers import (
+    ListedTwin,
+    ModelInUse,
+    Page,
+    Quantity,
+    Value,
+    is_series,
+)
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import TELEMETRY
 
 _PAGE: Final = 25
 _COUNTED_MAX: Final = 10_000
@@ -34,7 +40,7 @@ class Menus(NamedTuple):
 def load_menus(view: View, model: str) -> Menus:
     """Returns the choices of a form, given the chosen model or an empty text."""
     quantities = menus.quantities(view, filters.parse([("model", model)] if model else []))
-    ordered = sorted(quantities, key=lambda each: not each.key.startswith(f"{TELEMETRY}/"))
+    ordered = sorted(quantities, key=lambda each: not is_series(each.key))
     owners: list[str] = [member.name for member in consortium.current(view).members]
     return Menus(menus.models_in_use(view), owners, ordered[:_OPTIONS_MAX])
 

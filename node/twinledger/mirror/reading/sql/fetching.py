@@ -7,14 +7,9 @@ from typing import Any, Final
 from sqlalchemy import FromClause, Row, and_, case, func, literal, null, select
 
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import (
-    RELATIONSHIP_PREFIX,
-    SERIES_PREFIX,
-    Moment,
-    original_version,
-)
+from twinledger.mirror.reading.sql.lookups import Moment, original_version
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, describing, model_key
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -27,7 +22,7 @@ _ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
 def current_properties(
     moment: Moment, table: FromClause, where: Sql
 ) -> Iterator[tuple[str, Value]]:
-    """Yields the twin and the value of some rows of `properties`, whoever reads."""
+    """Yields the twin and the value of some rows of `properties`, ignoring rights."""
     key = table.c.section + "/" + table.c.path
     version = moment.change(table.c.twin_id, key, known_version)
     for row in moment.view.rows(
@@ -37,7 +32,7 @@ def current_properties(
 
 
 def current_links(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
-    """Yields the source and, with the value None, some rows of `relationships`, whoever reads."""
+    """Yields the source and, with the value None, some rows of `relationships`, ignoring rights."""
     key = link_key(table)
     version = moment.change(table.c.source_id, key, known_version)
     columns = key.label("key"), null().label("json"), version.label("version")
@@ -53,7 +48,7 @@ def link_key(table: FromClause) -> Sql:
 def past_parts(
     moment: Moment, twin_id: Sql | str, key: Sql | str, *where: Sql
 ) -> Iterator[tuple[str, Value]]:
-    """Yields the twin and the value of pairs of a twin and a key in `changes`, whoever reads."""
+    """Yields the twin and the value of pairs of a twin and a key in `changes`, ignoring rights."""
     version = moment.change(twin_id, key, lambda table: table.c.version)
     pairs = select(_column(twin_id, "twin_id"), _column(key, "key"), version.label("version"))
     wanted = pairs.where(*where).cte().prefix_with("MATERIALIZED")
@@ -72,7 +67,7 @@ def past_parts(
 
 
 def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
-    """Yields the twin and the last sample at a moment of some rows of `series`, whoever reads."""
+    """Yields the twin and the last sample at a moment of some rows of `series`, ignoring rights."""
     wanted = select(table.c.twin_id, table.c.name, *last_sample_columns(moment, table))
     wanted = wanted.add_columns(*(table.c[name] for name in _ORIGIN))
     series = wanted.where(where).cte().prefix_with("MATERIALIZED")

@@ -6,27 +6,19 @@ the plan of a query is the one that its author wrote, with or without statistics
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, Self, TypeAlias
+from typing import Any, NamedTuple, Self, TypeAlias
 
 from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 
 Pick: TypeAlias = Callable[[FromClause], Sql]
 """Returns an expression over the columns of a value: `type`, `number`, `text` and `json`."""
-
-SERIES_PREFIX: Final = f"{TELEMETRY}/"
-RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"
-
-
-def is_series(key: str) -> bool:
-    """Returns whether a key names a series."""
-    return key.startswith(SERIES_PREFIX)
 
 
 def clamped(time_us: int) -> int:
@@ -116,7 +108,7 @@ class Moment:
         return query.correlate_except(twin).scalar_subquery()
 
     def change(self, twin_id: Sql | str, key: Sql | str, pick: Pick) -> Sql:
-        """Returns `pick` of the row in `changes` that counts at this moment, whoever reads."""
+        """Returns `pick` of the row in `changes` that counts at this moment, ignoring rights."""
         change = alias(schema.changes, "change")
         query = select(pick(change)).where(change.c.twin_id == twin_id, change.c.key == key)
         if self.view.is_past:
@@ -131,7 +123,7 @@ class Moment:
         return query.correlate_except(change).scalar_subquery()
 
     def sample(self, twin_id: Sql, name: Sql | str, pick: Pick) -> Sql:
-        """Returns `pick` of the row in `samples` that counts at this moment, whoever reads.
+        """Returns `pick` of the row in `samples` that counts at this moment, ignoring rights.
 
         It is as it was signed, so it can be an int where the series' record had the equal double.
         """

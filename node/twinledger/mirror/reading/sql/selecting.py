@@ -27,6 +27,7 @@ from sqlalchemy import (
 )
 
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.schema import TEXT_PREFIX
 from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -38,8 +39,6 @@ Ids: TypeAlias = Select[Any] | CompoundSelect[Any]
 
 FEW: Final = 20_000
 """Fewer matches than this are best taken from their index."""
-TEXT_PREFIX: Final = 64
-"""The characters of a text that are indexed, and by which texts are sorted."""
 
 COMPARISONS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
     Operator.EQ: operator.eq,
