@@ -1,0 +1,37 @@
+"""The extra `mirror` names the libraries that the mirror imports, and no others."""
+
+import ast
+import sys
+import tomllib
+from importlib.metadata import version
+from pathlib import Path
+
+from packaging.requirements import Requirement
+from packaging.version import Version
+
+ROOT = Path(__file__).resolve().parents[3]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+MIRROR = {each.name: each for each in map(Requirement, PROJECT["optional-dependencies"]["mirror"])}
+OF_BASE_AND_CLIENT = {"cryptography", "google", "grpc", "nacl"}
+
+
+def imported_by(file: Path) -> set[str]:
+    modules: list[str] = []
+    for node in ast.walk(ast.parse(file.read_text())):
+        if isinstance(node, ast.Import):
+            modules += [alias.name for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            modules.append(node.module or "")
+    return {module.partition(".")[0] for module in modules}
+
+
+def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None:
+    files = (ROOT / "node" / "twinledger" / "mirror").rglob("*.py")
+    libraries = set[str]().union(*map(imported_by, files)) - sys.stdlib_module_names
+    assert libraries - OF_BASE_AND_CLIENT == {name.replace("-", "_") for name in MIRROR}
+
+
+def test_no_other_minor_version_of_nicegui_is_allowed_than_the_tested_one() -> None:
+    tested = Version(version("nicegui"))
+    near = [f"{tested.major}.{tested.minor + step}" for step in (0, 1)]
+    assert list(MIRROR["nicegui"].specifier.filter([f"{tested.major - 1}.99", *near])) == near[:1]
