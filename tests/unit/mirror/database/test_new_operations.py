@@ -1,0 +1,25 @@
+"""`changes` is derived from operations, so it would silently lack what a new kind changes."""
+
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import KINDS
+
+IN_CHANGES = {
+    *("create_twin", "update_twin", "migrate_twin", "transfer_twin", "retire_twin"),
+    *("relate", "unrelate"),
+}
+"""The kinds for which mirror/database/changes.py derives rows."""
+NOT_IN_CHANGES = {
+    "put_access_rule",
+    "delete_access_rule",
+    "put_sign_off",
+    "delete_sign_off",
+    "record",
+    "send_command",
+    "answer_command",
+}
+"""The kinds that change no property, no relationship and no field of the twin itself."""
+
+
+def test_somebody_has_decided_for_each_operation_whether_it_has_rows_in_changes():
+    of_twins = {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
+    assert of_twins == IN_CHANGES | NOT_IN_CHANGES
