@@ -51,7 +51,7 @@ def describe(
 
     Args:
         result: The type whose JSON form the route returns.
-        proof: Whether it takes `ProofWish`.
+        proof: Whether it takes `ProofOptions`.
         files: Whether it also sends CSV and Parquet.
         media: Its other media types.
     """
@@ -95,7 +95,7 @@ def attachment(stem: str, suffix: str) -> dict[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
-class _ProofWish:
+class _ProofOptions:
     """Whether a single answer comes with its proof, or as the proof's file alone."""
 
     wanted: bool
@@ -104,7 +104,7 @@ class _ProofWish:
     async def answer(
         self, content: Any, stem: str, prove: Callable[[], Awaitable[Proof]]
     ) -> Response:
-        """Returns the answer as it was wished; `stem` begins the name of the file."""
+        """Returns the answer in the form that was asked for; `stem` begins the name of the file."""
         return await self.proven(content, stem, await prove() if self.wanted else None)
 
     async def proven(self, content: Any, stem: str, proof: Proof | None) -> Response:
@@ -120,14 +120,14 @@ class _ProofWish:
         return await json_answer(await asyncio.to_thread(with_proof))
 
 
-async def _proof_wish(
+async def _proof_options(
     proof: Annotated[bool, Query(description="Add the verified proof of the answer.")] = False,
     form: Annotated[
         Literal["json", "proof"],
         Query(alias="format", description="`proof` sends the file for `twinledger verify` alone."),
     ] = "json",
-) -> _ProofWish:
-    return _ProofWish(proof or form == "proof", form == "proof")
+) -> _ProofOptions:
+    return _ProofOptions(proof or form == "proof", form == "proof")
 
 
-ProofWish = Annotated[_ProofWish, Depends(_proof_wish)]
+ProofOptions = Annotated[_ProofOptions, Depends(_proof_options)]

@@ -8,9 +8,9 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Response
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import ProofWish, describe, json_answer, json_text
+from twinledger.mirror.api.answering import ProofOptions, describe, json_answer, json_text
 from twinledger.mirror.api.asking import Asker, At
-from twinledger.mirror.api.exporting import ListWish
+from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.following.progress import Phase
 from twinledger.mirror.reading import chain, overview, proving
@@ -84,34 +84,34 @@ async def get_status(asker: Asker) -> Response:
 
 
 @router.get("/blocks", **describe(Page[BlockSummary], files=True))
-async def list_blocks(asker: Asker, wish: ListWish, at: At = None) -> Response:
+async def list_blocks(asker: Asker, options: ListOptions, at: At = None) -> Response:
     """Returns blocks, the newest first."""
-    return await wish.answer(asker, "blocks", _BLOCK_COLUMNS, chain.blocks, at=at)
+    return await options.answer(asker, "blocks", _BLOCK_COLUMNS, chain.blocks, at=at)
 
 
 @router.get("/blocks/{height}", **describe(BlockSummary, proof=True))
-async def get_block(asker: Asker, wish: ProofWish, height: _Height) -> Response:
+async def get_block(asker: Asker, options: ProofOptions, height: _Height) -> Response:
     """Returns one block. Only for admins and auditors does its proof have the transactions."""
     block = await asker.ask(chain.block, height)
     prove = partial(proving.prove_block, asker.mirror, asker.identity, height)
-    return await wish.answer(block, f"block-{height}", prove)
+    return await options.answer(block, f"block-{height}", prove)
 
 
 @router.get("/blocks/{height}/transactions", **describe(Page[Transaction], files=True))
-async def list_transactions(asker: Asker, wish: ListWish, height: _Height) -> Response:
+async def list_transactions(asker: Asker, options: ListOptions, height: _Height) -> Response:
     """Returns a block's transactions in order, to admins and auditors."""
     stem = f"block-{height}"
-    return await wish.answer(asker, stem, _TRANSACTION_COLUMNS, chain.transactions, height)
+    return await options.answer(asker, stem, _TRANSACTION_COLUMNS, chain.transactions, height)
 
 
 @router.get("/transactions/{transaction}", **describe(Transaction, proof=True))
 async def get_transaction(
     asker: Asker,
-    wish: ProofWish,
+    options: ProofOptions,
     transaction: Annotated[str, Path(description="Its id.", pattern="^[0-9a-fA-F]{64}$")],
 ) -> Response:
     """Returns a transaction in a certified block: to its authors' members, admins and auditors."""
     transaction_id = bytes.fromhex(transaction)
     content = await asker.ask(chain.transaction, transaction_id)
     prove = partial(proving.prove_transaction, asker.mirror, asker.identity, transaction_id)
-    return await wish.answer(content, transaction, prove)
+    return await options.answer(content, transaction, prove)

@@ -13,7 +13,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.mirror.api.answering import ProofWish, describe, page_answer
+from twinledger.mirror.api.answering import ProofOptions, describe, page_answer
 from twinledger.mirror.api.asking import After, Asker
 from twinledger.mirror.reading import consortium, proving
 from twinledger.mirror.reading.answers import Page
@@ -27,18 +27,18 @@ _Limit = Annotated[int, Query(ge=1, description="The most entries.")]
 
 
 async def _record(
-    asker: Asker, wish: ProofWish, key: bytes, question: Callable[[View], Any]
+    asker: Asker, options: ProofOptions, key: bytes, question: Callable[[View], Any]
 ) -> Response:
-    if not wish.wanted:
-        return await wish.proven(await asker.ask(question), key.decode(), None)
+    if not options.wanted:
+        return await options.proven(await asker.ask(question), key.decode(), None)
     content, proof = await proving.prove_record(asker.mirror, asker.identity, key, question)
-    return await wish.proven(content, key.decode(), proof)
+    return await options.proven(content, key.decode(), proof)
 
 
 @router.get("/members", **describe(Consortium, proof=True))
-async def get_members(asker: Asker, wish: ProofWish) -> Response:
+async def get_members(asker: Asker, options: ProofOptions) -> Response:
     """Returns the members with their admins and nodes, and the limits and rules they agreed on."""
-    return await _record(asker, wish, CONSORTIUM_KEY, consortium.current)
+    return await _record(asker, options, CONSORTIUM_KEY, consortium.current)
 
 
 @router.get("/identities", **describe(Page[IdentityRecord]))
@@ -63,12 +63,12 @@ async def list_proposals(asker: Asker, limit: _Limit = 100, after: After = None)
 @router.get("/proposals/{number}", **describe(ProposalDetail, proof=True))
 async def get_proposal(
     asker: Asker,
-    wish: ProofWish,
+    options: ProofOptions,
     number: Annotated[int, Path(ge=1, le=INT_MAX, description="Its number.", examples=[1])],
 ) -> Response:
     """Returns a proposal with its votes and its plan. A proof covers `proposal`, not the plan."""
     key = proposal_key(number)
-    return await _record(asker, wish, key, lambda view: consortium.proposal(view, number))
+    return await _record(asker, options, key, lambda view: consortium.proposal(view, number))
 
 
 @router.get("/models", **describe(Page[ModelRecord]))
@@ -81,9 +81,9 @@ async def list_models(asker: Asker, limit: _Limit = 100, after: After = None) ->
 @router.get("/models/{model}", **describe(ModelRecord, proof=True))
 async def get_model(
     asker: Asker,
-    wish: ProofWish,
+    options: ProofOptions,
     model: Annotated[str, Path(description="Its id.", examples=["dtmi:maker:Pump;1"])],
 ) -> Response:
     """Returns a registered model."""
     key = model_key(names.model(model))
-    return await _record(asker, wish, key, lambda view: consortium.model(view, model))
+    return await _record(asker, options, key, lambda view: consortium.model(view, model))

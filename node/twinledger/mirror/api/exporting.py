@@ -55,7 +55,7 @@ class InTurn(Response):
 
 
 @dataclass(frozen=True, slots=True)
-class _ListWish:
+class _ListOptions:
     """The format of a list, and the part of it that is wanted."""
 
     form: str
@@ -109,7 +109,7 @@ class _ListWish:
             page = await read(min(left, PAGE_MAX), page.next)
 
 
-async def _list_wish(
+async def _list_options(
     form: Format = "json",
     limit: Annotated[
         int | None,
@@ -120,11 +120,11 @@ async def _list_wish(
         ),
     ] = None,
     after: After = None,
-) -> _ListWish:
-    return _ListWish(form, limit, after)
+) -> _ListOptions:
+    return _ListOptions(form, limit, after)
 
 
-ListWish = Annotated[_ListWish, Depends(_list_wish)]
+ListOptions = Annotated[_ListOptions, Depends(_list_options)]
 
 
 async def whole_answer(

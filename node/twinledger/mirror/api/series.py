@@ -1,13 +1,12 @@
 """Routes for values over time: samples, buckets, totals and rankings."""
 
-from dataclasses import dataclass
 from operator import attrgetter
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import ProofWish, describe
+from twinledger.mirror.api.answering import ProofOptions, describe
 from twinledger.mirror.api.asking import (
     FILTERS,
     Asker,
@@ -18,15 +17,15 @@ from twinledger.mirror.api.asking import (
     TwinId,
     ValuePath,
 )
-from twinledger.mirror.api.exporting import Format, ListWish, whole_answer
+from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.reading import proving, ranking, samples
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic
-from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.totals import SeriesTotals, of_series
 from twinledger.proofs.checking.totals import totals_in
-from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
+from twinledger.twins.range_totals import combined
 
 router: Final = APIRouter(tags=["Series"])
 
@@ -46,27 +45,10 @@ _RANKING_COLUMNS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class SeriesTotals:
-    """The totals that the ledger itself keeps of a series.
-
-    Attributes:
-        totals: Those of the whole range.
-        periods: The months, days and hours that make it up, in order.
-        height: The height at which they were read.
-    """
-
-    twin_id: str
-    series: str
-    totals: Totals
-    periods: tuple[Totals, ...]
-    height: int
-
-
 @router.get("/twins/{twin}/samples/{path:path}", **describe(Page[Sample] | Chart, files=True))
 async def list_samples(
     asker: Asker,
-    wish: ListWish,
+    options: ListOptions,
     twin: TwinId,
     path: ValuePath,
     start: From = None,
@@ -84,18 +66,18 @@ async def list_samples(
     period, stem = {"from_us": time_of("from", start), "to_us": time_of("to", to)}, f"{twin}-{path}"
     if every is None:
         columns = _SAMPLE_COLUMNS
-        return await wish.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
-    if wish.limit or wish.after:
+        return await options.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
+    if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
     every_us = samples.parse_every(every)
     chart = await asker.ask(samples.chart, twin, path, at=at, every_us=every_us, **period)
-    return await whole_answer(wish.form, chart, stem, _BUCKET_COLUMNS, chart.buckets)
+    return await whole_answer(options.form, chart, stem, _BUCKET_COLUMNS, chart.buckets)
 
 
 @router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
 async def get_totals(
     asker: Asker,
-    wish: ProofWish,
+    options: ProofOptions,
     twin: TwinId,
     series: Annotated[str, Path(description="The name of a series.", examples=["flow"])],
     start: Annotated[
@@ -108,25 +90,14 @@ async def get_totals(
 ) -> Response:
     """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
     question = (twin, series, time_of("from", start) or 0, time_of("to", to) or 0)
-    if not wish.wanted:
-        return await wish.proven(await asker.ask(_totals, *question, hourly), twin, None)
+    if not options.wanted:
+        return await options.proven(await asker.ask(of_series, *question, hourly), twin, None)
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *question, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)
     periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
     totals = SeriesTotals(twin, series, combined(periods), periods, height)
-    return await wish.proven(totals, f"{twin}-{series}-totals", proof)
-
-
-def _totals(
-    view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
-) -> SeriesTotals:
-    keys = covering_keys(twin_id, series, from_us, to_us, hourly=hourly)
-    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
-        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
-        raise LedgerError(Code.ACCESS_DENIED, detail)
-    periods = tuple(of_periods(keys, view.state.get))
-    return SeriesTotals(twin_id, series, combined(periods), periods, view.height)
+    return await options.proven(totals, f"{twin}-{series}-totals", proof)
 
 
 @router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)

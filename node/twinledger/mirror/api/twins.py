@@ -9,7 +9,7 @@ from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import ProofWish, describe, json_answer, json_text
+from twinledger.mirror.api.answering import ProofOptions, describe, json_answer, json_text
 from twinledger.mirror.api.asking import (
     FILTERS,
     Asker,
@@ -19,7 +19,7 @@ from twinledger.mirror.api.asking import (
     TwinId,
     ValuePath,
 )
-from twinledger.mirror.api.exporting import ListWish
+from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.reading import filters, history, menus, proving, twins
 from twinledger.mirror.reading.answers import (
@@ -54,7 +54,7 @@ _HISTORY_COLUMNS: Final = (
 @router.get("/twins", **describe(Page[ListedTwin], files=True), openapi_extra=FILTERS)
 async def list_twins(
     asker: FilteringAsker,
-    wish: ListWish,
+    options: ListOptions,
     sort: Annotated[
         str, Query(description="`id` or a path; `-` before it reverses.", examples=["-pressure"])
     ] = "id",
@@ -73,7 +73,7 @@ async def list_twins(
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
     table = (*_OWN_COLUMNS, *_value_columns(paths))
-    return await wish.answer(
+    return await options.answer(
         asker, "twins", table, twins.page, asker.where, at=at, sort=sort, columns=paths
     )
 
@@ -91,24 +91,29 @@ def _value_columns(paths: Sequence[str]) -> list[Column]:
 
 @router.get("/twins/{twin}", **describe(TwinDetail, proof=True))
 async def get_twin(
-    asker: Asker, wish: ProofWish, twin: TwinId, at: At = None, time: Time = None
+    asker: Asker, options: ProofOptions, twin: TwinId, at: At = None, time: Time = None
 ) -> Response:
     """Returns all that you may read of a twin.
 
     A proof covers its own fields, values and outgoing relationships, at a height that the node
     still keeps. It does not cover incoming relationships, units and rules.
     """
-    if wish.wanted and time is not None:
+    if options.wanted and time is not None:
         detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
         raise LedgerError(Code.BAD_REQUEST, detail)
     whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
     prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
-    return await wish.answer(whole, twin, prove)
+    return await options.answer(whole, twin, prove)
 
 
 @router.get("/twins/{twin}/values/{path:path}", **describe(Value, proof=True))
 async def get_value(
-    asker: Asker, wish: ProofWish, twin: TwinId, path: ValuePath, at: At = None, time: Time = None
+    asker: Asker,
+    options: ProofOptions,
+    twin: TwinId,
+    path: ValuePath,
+    at: At = None,
+    time: Time = None,
 ) -> Response:
     """Returns one property, or the last sample of a series.
 
@@ -128,27 +133,27 @@ async def get_value(
             asker.mirror, asker.identity, twin, value.key, value.version, time_us=value.time_us
         )
 
-    return await wish.answer(value, f"{twin}-{path}", prove)
+    return await options.answer(value, f"{twin}-{path}", prove)
 
 
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))
-async def list_updates(asker: Asker, wish: ListWish, twin: TwinId, at: At = None) -> Response:
+async def list_updates(asker: Asker, options: ListOptions, twin: TwinId, at: At = None) -> Response:
     """Returns a twin's updates, the newest first."""
     stem = f"{twin}-history"
-    return await wish.answer(asker, stem, _HISTORY_COLUMNS, history.of_twin, twin, at=at)
+    return await options.answer(asker, stem, _HISTORY_COLUMNS, history.of_twin, twin, at=at)
 
 
 @router.get("/twins/{twin}/history/{version}", **describe(HistoryEntry, proof=True))
 async def get_update(
     asker: Asker,
-    wish: ProofWish,
+    options: ProofOptions,
     twin: TwinId,
     version: Annotated[int, Path(description="The twin's version after it.", examples=[1])],
 ) -> Response:
     """Returns one update of a twin. Its proof is that of its whole transaction."""
     entry = await asker.ask(history.of_version, twin, version)
     prove = partial(proving.prove_update, asker.mirror, asker.identity, twin, version)
-    return await wish.answer(entry, f"{twin}-version-{version}", prove)
+    return await options.answer(entry, f"{twin}-version-{version}", prove)
 
 
 @router.get("/quantities", **describe(list[Quantity]), openapi_extra=FILTERS)

@@ -108,7 +108,7 @@ async def build(page: Page, request: Request) -> None:
         with Tag("div", "side"):
             elements.link("twinledger", "/", "brand")
             _navigation(page.section)
-            _whereabouts(visit)
+            _mirror_and_visitor(visit)
         main = Tag("main", "stack")
     ui.skip_link("Skip to the content", target=main)
     filling = asyncio.ensure_future(_fill(page, visit, main))
@@ -126,7 +126,7 @@ def _navigation(current: str) -> None:
             link.set(data_icon=each.icon, aria_current="page" if each.title == current else None)
 
 
-def _whereabouts(visit: Visit) -> None:
+def _mirror_and_visitor(visit: Visit) -> None:
     """Says whose mirror this is, how far it is, and who is looking."""
     follower, login = visit.mirror.follower, login_of(visit.request)
     with elements.line(classes="whereabouts"):
@@ -156,7 +156,7 @@ def _height_text(progress: Progress) -> str:
 
 async def _fill(page: Page, visit: Visit, main: Tag) -> None:
     with main:
-        _hindrance(visit)
+        _warning_if_held_up(visit)
         waiting = elements.loading(page.section.lower() or "the page").classes("first")
         try:
             with elements.line(classes="stack content") as content:
@@ -175,7 +175,7 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
                 waiting.delete()
 
 
-def _hindrance(visit: Visit) -> None:
+def _warning_if_held_up(visit: Visit) -> None:
     """Adds the warning, on every page, that the mirror has stopped following."""
     box = elements.line(classes="region")
 

@@ -6,8 +6,8 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
-* the questions: `twins` with `details`, `history`, `samples`, `ranking`, `menus`, `chain`,
-  `consortium` and `overview`;
+* the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
+  `chain`, `consortium` and `overview`;
 * `sql`, from which the questions about twins are built;
 * `proving` and `comparing`, which fetch proofs from the node and hold the tables against them.
 """

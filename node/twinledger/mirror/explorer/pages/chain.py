@@ -66,7 +66,7 @@ async def show_block(visit: Visit) -> None:
         verifying.button(visit, claims.of_block(visit, height))
     with frame.columns() as (wide, narrow):
         with narrow:
-            _seal(block)
+            _certificate(block)
         try:
             page = await visit.ask(chain.transactions, height, limit=_PAGE, after=after)
         except LedgerError as error:
@@ -79,7 +79,7 @@ async def show_block(visit: Visit) -> None:
             _transactions(visit, block, page)
 
 
-def _seal(block: BlockSummary) -> None:
+def _certificate(block: BlockSummary) -> None:
     header = block.header
     with elements.card("Certificate"):
         elements.line(f"Signed by {phrases.listing(block.certified_by)}.")

@@ -39,7 +39,7 @@ def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
             elements.link(
                 member.name, elements.address("/members", {"member": member.name}), "name"
             )
-            nodes = [f"{node.node_id}{_standing(visit, node)}" for node in member.nodes]
+            nodes = [f"{node.node_id}{_node_remarks(visit, node)}" for node in member.nodes]
             elements.note("; ".join(nodes) or "has no node")
         _signature(visit, member, newest)
 
@@ -55,7 +55,7 @@ def _is_away(visit: Visit, node: Node) -> bool:
     )
 
 
-def _standing(visit: Visit, node: Node) -> str:
+def _node_remarks(visit: Visit, node: Node) -> str:
     status, now_us = visit.mirror.follower.progress.node, words.now_us()
     remarks = {
         ", leads": status is not None and status.leader_id == node.node_id,
@@ -63,11 +63,11 @@ def _standing(visit: Visit, node: Node) -> str:
         ", is still joining": not node.voter,
         ", its key is disqualified": node.disqualified,
     }
-    standing = "".join(remark for remark, applies in remarks.items() if applies)
+    text = "".join(remark for remark, applies in remarks.items() if applies)
     if node.certificates and _expiry_us(node) < now_us + CERTIFICATE_ALARM_US:
         verb = "ends" if _expiry_us(node) > now_us else "ended"
-        standing += f", certificate {verb} {words.age(_expiry_us(node), now_us)}"
-    return standing
+        text += f", certificate {verb} {words.age(_expiry_us(node), now_us)}"
+    return text
 
 
 def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
@@ -125,7 +125,7 @@ def _member(visit: Visit, member: Member, newest: BlockSummary) -> None:
                 elements.link("Identities", visit.address(member=member.name, after=None))
         for node in member.nodes:
             rows = {
-                "node": f"{node.node_id}{_standing(visit, node)}",
+                "node": f"{node.node_id}{_node_remarks(visit, node)}",
                 "address": node.client_address,
             }
             if node.certificates:
@@ -194,12 +194,12 @@ async def show_proposal(visit: Visit) -> None:
     with frame.columns() as (wide, narrow):
         with wide:
             _plan(detail)
-            _course(proposal)
+            _heights(proposal)
         with narrow:
             _votes(detail, agreed)
 
 
-def _course(proposal: Proposal) -> None:
+def _heights(proposal: Proposal) -> None:
     with elements.card("In the ledger"):
         for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
             if height:

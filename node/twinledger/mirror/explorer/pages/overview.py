@@ -29,17 +29,17 @@ _SCALES: Final = {
 }
 
 
-class _Glance(NamedTuple):
+class _Summary(NamedTuple):
     overview: overview.Overview
     consortium: Consortium
     models: int
     readings_today: int | None
 
 
-def _glance(view: View, progress: Progress) -> _Glance:
-    summary, models = overview.overview(view, progress), menus.models_in_use(view)
+def _summary(view: View, progress: Progress) -> _Summary:
+    figures, models = overview.overview(view, progress), menus.models_in_use(view)
     (today,) = overview.rates(view, every_us=words.DAY_US, periods=1)
-    return _Glance(summary, consortium.current(view), len(models), today.samples)
+    return _Summary(figures, consortium.current(view), len(models), today.samples)
 
 
 def _recent(view: View) -> list[sentences.Update]:
@@ -48,24 +48,24 @@ def _recent(view: View) -> list[sentences.Update]:
 
 async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
-    glance = await visit.ask(_glance, visit.mirror.follower.progress)
+    summary = await visit.ask(_summary, visit.mirror.follower.progress)
 
-    async def latest() -> _Glance:
-        return glance
+    async def latest() -> _Summary:
+        return summary
 
-    async def anew() -> _Glance:
-        nonlocal glance
-        glance = await visit.ask(_glance, visit.mirror.follower.progress)
-        return glance
+    async def reloaded() -> _Summary:
+        nonlocal summary
+        summary = await visit.ask(_summary, visit.mirror.follower.progress)
+        return summary
 
-    companies = words.count(len(glance.consortium.members), "company", "companies")
+    companies = words.count(len(summary.consortium.members), "company", "companies")
     subtitle = f"{companies}, one history. Everything below is certified."
-    with frame.heading(glance.overview.name, subtitle).actions:
+    with frame.heading(summary.overview.name, subtitle).actions:
         frame.search_box()
-    figures = Region("the numbers", anew, lambda each: _figures(visit, each))
-    figures.draw(glance)
+    figures = Region("the numbers", reloaded, lambda each: _figures(visit, each))
+    figures.draw(summary)
     with elements.line(classes="columns level"):
-        rates = _Rates(visit, glance.overview.newest.time_us)
+        rates = _Rates(visit, summary.overview.newest.time_us)
         with elements.card("Members", "who signed the newest block"):
             signers = Region("members", latest, lambda each: _members(visit, each), "")
     with elements.card("What happened last", "times in UTC"):
@@ -76,17 +76,17 @@ async def show(visit: Visit) -> None:
         visit.follow(reload)
 
 
-def _figures(visit: Visit, glance: _Glance) -> None:
-    counts, newest = glance.overview.counts, glance.overview.newest
-    for alarm in glance.overview.alarms:
+def _figures(visit: Visit, summary: _Summary) -> None:
+    counts, newest = summary.overview.counts, summary.overview.newest
+    for alarm in summary.overview.alarms:
         if alarm.kind != "mirror_waiting":  # the frame says that, on every page
             elements.alarm(alarm.text, alarm.advice)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
-            kinds = words.count(glance.models, "kind")
+            kinds = words.count(summary.models, "kind")
             elements.figure(f"{counts.twins:,}", f"{words.noun(counts.twins, 'twin')} of {kinds}")
         with elements.link("", "/compare", "card"):
-            today, detail = glance.readings_today, f" in {counts.series:,} series"
+            today, detail = summary.readings_today, f" in {counts.series:,} series"
             if today is not None and counts.samples:
                 detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
             elements.figure(f"{counts.samples:,}", words.noun(counts.samples, "reading") + detail)
@@ -99,9 +99,9 @@ def _figures(visit: Visit, glance: _Glance) -> None:
             elements.figure(signed, "members signed the newest block")
 
 
-def _members(visit: Visit, glance: _Glance) -> None:
-    for member in glance.consortium.members:
-        members.entry(visit, member, glance.overview.newest)
+def _members(visit: Visit, summary: _Summary) -> None:
+    for member in summary.consortium.members:
+        members.entry(visit, member, summary.overview.newest)
 
 
 def _last(visit: Visit, entries: list[sentences.Update]) -> None:

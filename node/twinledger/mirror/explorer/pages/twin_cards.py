@@ -91,7 +91,9 @@ def commands(visit: Visit, twin: TwinDetail) -> None:
                 with elements.line(classes="grows"):
                     elements.text(command.name, "value")
                     elements.text("" if command.value is None else f" {words.value(command.value)}")
-                    elements.note(f"sent by {words.authors([command.sender])}; {_fate(command)}")
+                    elements.note(
+                        f"sent by {words.authors([command.sender])}; {_answer_text(command)}"
+                    )
                 expired = not command.answered and command.deadline_us <= words.now_us()
                 if command.error or expired:
                     elements.badge("expired" if expired else "failed", "attention")
@@ -99,7 +101,7 @@ def commands(visit: Visit, twin: TwinDetail) -> None:
                 verifying.button(visit, claims.of_update(visit, twin.id, command.number, subject))
 
 
-def _fate(command: Command) -> str:
+def _answer_text(command: Command) -> str:
     if not command.answered:
         return f"no answer, due by {words.moment(command.deadline_us)}"
     answer = operations.answer_phrase(command.result, command.error or "")
