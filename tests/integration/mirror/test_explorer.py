@@ -130,6 +130,8 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     dialog = page.get_by_role("dialog")
     page.get_by_role("button", name="Verify who reported it").click()
     expect(dialog).to_contain_text("meter of utility signed the period's last reading: 11 kW")
+    expect(dialog).not_to_contain_text("does not show who")
+    expect(dialog).to_contain_text("Not proven: the unit kW")
     page.keyboard.press("Escape")
     expect(dialog).to_have_count(0)
 

@@ -21,7 +21,7 @@ from twinledger.mirror.api.asking import (
 )
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
-from twinledger.mirror.reading import filters, history, menus, proving, twins
+from twinledger.mirror.reading import filters, history, menus, proving, twins, vouching
 from twinledger.mirror.reading.answers import (
     HistoryEntry,
     ListedTwin,
@@ -127,11 +127,7 @@ async def get_value(
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
 
     async def prove() -> Proof:
-        if value.version is None:  # only the state can prove it, and that may have moved on
-            return await proving.prove_twin(asker.mirror, asker.identity, twin, whole.height)
-        return await proving.prove_value(
-            asker.mirror, asker.identity, twin, value.key, value.version, time_us=value.time_us
-        )
+        return (await vouching.for_value(asker.mirror, asker.identity, twin, value)).proof
 
     return await options.answer(value, f"{twin}-{path}", prove)
 
@@ -152,7 +148,10 @@ async def get_update(
 ) -> Response:
     """Returns one update of a twin. Its proof is that of its whole transaction."""
     entry = await asker.ask(history.of_version, twin, version)
-    prove = partial(proving.prove_update, asker.mirror, asker.identity, twin, version)
+
+    async def prove() -> Proof:
+        return (await vouching.for_update(asker.mirror, asker.identity, entry)).proof
+
     return await options.answer(entry, f"{twin}-version-{version}", prove)
 
 

@@ -1,29 +1,36 @@
 """The things on pages that can be verified: each with the page's words, and how to prove it.
 
-`reading/proving` checks a proof from genesis, and that it says what the mirror's tables say.
+`reading/proving` checks a proof from genesis, and `reading/vouching` holds it against the page.
 """
 
 import math
-from collections.abc import Awaitable, Callable
-from functools import partial
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Concatenate, NamedTuple, ParamSpec
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import proving, samples
-from twinledger.mirror.reading.answers import Link, RankedTwin, Value, is_series
+from twinledger.mirror.reading import proving, twins, vouching
+from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.commands import Command
 
 Arguments = ParamSpec("Arguments")
 
 
 class Checked(NamedTuple):
-    """A proof that passed every check, and the sentence that links it to the page's figure."""
+    """A proof that passed every check, and the sentence that links it to the page's figure.
+
+    Attributes:
+        gap: The part of the claim that the proof does not show; empty if it shows all.
+    """
 
     proof: Proof
     remark: str = ""
+    gap: str = ""
 
 
 class Claim(NamedTuple):
@@ -34,12 +41,14 @@ class Claim(NamedTuple):
         file_stem: The beginning of the name of its file.
         check: Fetches and checks the proof, or raises LedgerError.
         stressed: The part of the subject to print in bold; by default all of it.
+        limits: The things beside it on the page that no proof of it shows.
     """
 
     subject: str
     file_stem: str
     check: Callable[[], Awaitable[Checked]]
     stressed: str = ""
+    limits: tuple[str, ...] = ()
 
 
 def _by(
@@ -54,6 +63,26 @@ def _by(
     return check
 
 
+def _vouched(
+    visit: Visit,
+    vouch: Callable[Concatenate[Mirror, str, Arguments], Awaitable[vouching.Vouched]],
+    *args: Arguments.args,
+    **kwargs: Arguments.kwargs,
+) -> Callable[[], Awaitable[Checked]]:
+    async def check() -> Checked:
+        proof, gap = await vouch(visit.mirror, visit.identity, *args, **kwargs)
+        return Checked(proof, gap=gap)
+
+    return check
+
+
+def _units(units_used: Iterable[str]) -> tuple[str, ...]:
+    """Returns the limit of a proof beside numbers with units."""
+    named = sorted({symbol for unit in units_used if (symbol := units.symbol(unit))})
+    source = "which the mirror takes from the twin's model"
+    return (f"The {words.noun(len(named), 'unit')} {listing(named)}, {source}.",) if named else ()
+
+
 def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     """Returns the claim that a property or sample had a value, by its author."""
     name, amount = words.key(value.key), words.exact(value.value, value.unit)
@@ -61,32 +90,30 @@ def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     stressed = f"{twin_id}'s {name} as {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
-    time_us = value.time_us if is_series(value.key) else None
-    check = _by(visit, proving.prove_value, twin_id, value.key, value.version, time_us=time_us)
-    if value.version is None:  # the mirror lacks that block, and later the value may differ
-        check = partial(_check_unversioned, visit, twin_id, value)
-    return Claim(subject, f"{twin_id}-{name}", check, stressed)
-
-
-async def _check_unversioned(visit: Visit, twin_id: str, value: Value) -> Checked:
-    proof = await proving.prove_value(visit.mirror, visit.identity, twin_id, value.key)
-    leaf = proof.proven.claim.facts.get("leaf")
-    if not leaf or leaf["origin"]["transaction_id"] != value.origin.transaction_id.hex():
-        raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
-    return Checked(proof)
+    check = _vouched(visit, vouching.for_value, twin_id, value, with_author=True)
+    return Claim(subject, f"{twin_id}-{name}", check, stressed, _units([value.unit]))
 
 
 def of_link(visit: Visit, link: Link) -> Claim:
     """Returns the claim that a relationship exists."""
     subject = f"{link.source_id} {words.relationship(link.name)} {link.target_id}."
-    check = _by(visit, proving.prove_value, link.source_id, link.key, link.version)
-    return Claim(subject, f"{link.source_id}-{link.name}", check)
+    return Claim(subject, f"{link.source_id}-{link.name}", _vouched(visit, vouching.for_link, link))
 
 
-def of_update(visit: Visit, twin_id: str, version: int, subject: str) -> Claim:
+def of_update(visit: Visit, entry: HistoryEntry, subject: str, units_used: Iterable[str]) -> Claim:
     """Returns the claim that an update happened."""
-    check = _by(visit, proving.prove_update, twin_id, version)
-    return Claim(subject, f"{twin_id}-update-{version}", check)
+    limits = _units(units_used)
+    if entry.update.kind == "update_twin" and any(each.had_value for each in entry.changes):
+        limits += ("The values before it, which have their own updates.",)
+    stem = f"{entry.update.twin_id}-update-{entry.update.version}"
+    return Claim(subject, stem, _vouched(visit, vouching.for_update, entry), limits=limits)
+
+
+def of_request(visit: Visit, command: Command) -> Claim:
+    """Returns the claim that a command was sent."""
+    subject = f"The request {command.name} to {command.twin_id}, without its answer."
+    stem = f"{command.twin_id}-update-{command.number}"
+    return Claim(subject, stem, _vouched(visit, vouching.for_request, command))
 
 
 def of_twin(visit: Visit, twin_id: str) -> Claim:
@@ -128,20 +155,18 @@ def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim
 
     async def check() -> Checked:
         proof = (await fetch()).proof
+        if proof.proven.claim.facts["totals"]["numbers"] > twin.count:
+            advice = "Load the page again: readings may have arrived since."
+            return Checked(proof, advice, f"the page's figures, which count only {twin.count:,}")
         return Checked(proof, _compare_totals(proof, twin, to_us - from_us))
 
     subject = f"The {name} of {twin.id}, {words.period(from_us, to_us)}."
-    return Claim(subject, f"{twin.id}-{name}-totals", check)
+    return Claim(subject, f"{twin.id}-{name}-totals", check, limits=_units([twin.unit]))
 
 
 def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
     """Returns how the page's figures follow from proven totals, or raises PROOF_DIFFERS."""
     totals = proof.proven.claim.facts["totals"]
-    if totals["numbers"] > twin.count:
-        return (
-            f"The page counted only {twin.count:,} of them, so its figures are NOT the proven ones."
-            " Load it again: readings may have arrived since."
-        )
     scale = max(abs(twin.min), abs(twin.max))
     figures = zip(
         (twin.min, twin.max, twin.mean), map(totals.get, ("min", "max", "mean")), strict=True
@@ -160,23 +185,32 @@ def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
     )
 
 
+def _last_reading(view: View, twin: RankedTwin) -> Value:
+    """Returns the last of a twin's readings in a period."""
+    detail = twins.get(view, twin.id, time_us=twin.span.latest_us) if twin.span else None
+    last = next((each for each in detail.values if each.key == twin.key), None) if detail else None
+    if last is None:
+        raise LedgerError(Code.PRUNED, "the mirror has only the totals of these readings")
+    return last
+
+
 def of_reporter(visit: Visit, twin: RankedTwin) -> Claim:
     """Returns the claim of who reported the last of a twin's readings in a period."""
     name = words.key(twin.key)
 
     async def check() -> Checked:
-        time_us = twin.span.latest_us if twin.span else None
-        page = await visit.ask(samples.page, twin.id, twin.key, from_us=time_us, limit=1)
-        if time_us is None or not page.items:
-            raise LedgerError(Code.PRUNED, "the mirror has only the totals of these readings")
-        (last,) = page.items
-        exact_us = last.time_us if is_series(twin.key) else None
-        fetch = _by(visit, proving.prove_value, twin.id, twin.key, last.version, time_us=exact_us)
+        last = await visit.ask(_last_reading, twin)
+        checked = await of_value(visit, twin.id, last).check()
+        if checked.gap:
+            return checked
+        if not set(last.origin.authors) <= set(twin.reporters.authors):
+            return checked._replace(gap="the authors on the page; load it again")
         remark = (
-            f"So {words.authors(last.authors)} signed the period's last reading:"
+            f"So {words.authors(last.origin.authors)} signed the period's last reading:"
             f" {words.exact(last.value, twin.unit)} for {words.moment(last.time_us)}."
             " Each other reading has its own Verify in the twin's history."
         )
-        return Checked((await fetch()).proof, remark)
+        return checked._replace(remark=remark)
 
-    return Claim(f"Who reported the {name} of {twin.id}.", f"{twin.id}-{name}-reporter", check)
+    subject, stem = f"Who reported the {name} of {twin.id}.", f"{twin.id}-{name}-reporter"
+    return Claim(subject, stem, check, limits=_units([twin.unit]))

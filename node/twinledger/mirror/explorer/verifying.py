@@ -68,15 +68,18 @@ def _failure(claim: Claim, error: LedgerError) -> None:
 def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> None:
     proven = checked.proof.proven
     with elements.line(classes="apart"):
-        Tag("h2", "proven", "Proven")
+        Tag("h2", *(("attention", "Proven in part") if checked.gap else ("proven", "Proven")))
         with elements.note("checked "):
             visit.age(words.now_us())
     main, signed, *others = proven.summary
     before, stressed, after = claim.subject.rpartition(claim.stressed or claim.subject)
-    with Tag("p", text=before):
-        elements.text(stressed, "name")
-        elements.text(after)
-    if brief:
+    if checked.gap:  # so the page's own sentence must not stand here
+        Tag("p", "name", f"The proof does not show {checked.gap}.")
+    else:
+        with Tag("p", text=before):
+            elements.text(stressed, "name")
+            elements.text(after)
+    if brief and not checked.gap:
         Tag("p", text=signed)
     else:
         Tag("p", text=f"{shortened(main, _SENTENCE_MAX)} {signed}")
@@ -86,7 +89,7 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         Tag("p", text=checked.remark)
     stated = 1 if brief else _LIMITS_STATED
     with elements.line():
-        for limit in proven.not_proven[:stated]:
+        for limit in (*proven.not_proven[:stated], *claim.limits):
             elements.note(f"Not proven: {limit[0].lower()}{limit[1:]}")
     with Tag("details"):
         Tag("summary", text="What else is not proven, and who signed")

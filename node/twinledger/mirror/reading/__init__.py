@@ -9,5 +9,6 @@ Read in this order:
 * the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
   `chain`, `consortium` and `overview`;
 * `sql`, from which the questions about twins are built;
-* `proving` and `comparing`, which fetch proofs from the node and hold the tables against them.
+* `proving` and `comparing`, which fetch proofs from the node and hold the tables against them;
+* `vouching`, which holds a proof against the answer that a visitor has.
 """

@@ -18,6 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.transaction import author_names
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
@@ -52,13 +53,23 @@ class Leaf(NamedTuple):
     origin: Origin | None
     span: tuple[int, int, int] | None = None
 
+    @property
+    def decoded(self) -> CanonicalValue:
+        """Its value."""
+        return decode_leaf(self.value)
+
 
 def require_equal(proven: object, stored: object, subject: str) -> None:
     """Raises PROOF_DIFFERS unless both are equal. Neither is named: one may be hidden."""
     if proven != stored:
-        error = LedgerError(Code.PROOF_DIFFERS, subject)
-        _logger.error("%s", error)
-        raise error
+        raise difference(subject)
+
+
+def difference(subject: str) -> LedgerError:
+    """Logs PROOF_DIFFERS, and returns it."""
+    error = LedgerError(Code.PROOF_DIFFERS, subject)
+    _logger.error("%s", error)
+    return error
 
 
 def header_at(view: View, height: int) -> BlockHeader:
@@ -159,8 +170,8 @@ def changed_leaf(change: Row[Any]) -> Leaf | None:
 
 def require_sample(row: Row[Any], series: Leaf) -> None:
     """Compares the last row of `samples` with its series."""
-    stored = encode(values.sample_of(row.number, row.json))
-    require_equal(series.value, stored, f"the last sample of {row.series} of {row.twin_id}")
+    agrees = same(values.sample_of(row.number, row.json), series.decoded)
+    require_equal(True, agrees, f"the last sample of {row.series} of {row.twin_id}")
 
 
 def _value_in(row: Row[Any], key: str) -> CanonicalValue:
@@ -225,13 +236,9 @@ def require_derived(view: View, update: TwinUpdate) -> None:
         )
         row = view.row(query)
         if change.action is Action.SET:
-            agrees = row is not None and row.json and _same(change.value, _value_in(row, key))
+            agrees = row is not None and row.json and same(change.value, _value_in(row, key))
             require_equal((bool(agrees), update.origin), (True, row and values.origin_of(row)), key)
-    recorded: dict[str, list[tuple[int, CanonicalValue]]] = {}
-    for batch in update.operation.record.batches:
-        column = [*batch.doubles, *batch.ints, *map(from_message, batch.values)]
-        recorded.setdefault(batch.series, []).extend(zip(batch.times_us, column, strict=True))
-    for series, samples in recorded.items():
+    for series, samples in recorded(update).items():
         samples.sort(key=lambda sample: sample[0])
         rows = view.rows(
             select(schema.samples)
@@ -241,13 +248,22 @@ def require_derived(view: View, update: TwinUpdate) -> None:
         )
         stored = [(row.time_us, values.sample_of(row.number, row.json)) for row in rows]
         agrees = len(stored) == len(samples) and all(
-            one[0] == other[0] and _same(one[1], other[1])
+            one[0] == other[0] and same(one[1], other[1])
             for one, other in zip(samples, stored, strict=True)
         )
         require_equal(True, agrees, f"the samples of {series} in {subject}")
 
 
-def _same(signed: CanonicalValue, stored: CanonicalValue) -> bool:
+def recorded(update: TwinUpdate) -> dict[str, list[tuple[int, CanonicalValue]]]:
+    """Returns the times and values of an update's samples, by series."""
+    samples: dict[str, list[tuple[int, CanonicalValue]]] = {}
+    for batch in update.operation.record.batches:
+        column = [*batch.doubles, *batch.ints, *map(from_message, batch.values)]
+        samples.setdefault(batch.series, []).extend(zip(batch.times_us, column, strict=True))
+    return samples
+
+
+def same(signed: CanonicalValue, stored: CanonicalValue) -> bool:
     """Returns whether a stored value is the signed one. The ledger may make an int a double."""
     return signed == stored and isinstance(signed, bool) == isinstance(stored, bool)
 
@@ -317,7 +333,8 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         if leaf.key in keys and not leaf.key.startswith(state_kinds.COMMAND.prefix)
     }
     # A series' record names its last write, but the mirror names the write of its last sample.
-    proven = {
-        key: leaf._replace(origin=None) if leaf.span else leaf for key, leaf in proven.items()
-    }
+    # That sample is as it was signed: an int, where the record may have the equal double.
+    for key, leaf in proven.items():
+        if leaf.span and key in stored and same(stored[key].decoded, leaf.decoded):
+            proven[key] = Leaf(stored[key].value, None, leaf.span)
     require_equal(proven, stored, f"the values of {claim.id}")

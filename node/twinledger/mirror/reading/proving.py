@@ -66,6 +66,7 @@ async def prove_value(
     version: int | None = None,
     *,
     time_us: int | None = None,
+    with_author: bool = False,
 ) -> Proof:
     """Returns the proof of a value: of the state if it is current, else of its transaction.
 
@@ -79,8 +80,9 @@ async def prove_value(
             is none.
         time_us: For a series, the time of the sample. Without it, an update that recorded several
             is proven with all of them.
+        with_author: Prefers the transaction also for a current sample: only that has its authors.
     """
-    return await _prove(mirror, identity, _value, twin_id, key, version, time_us)
+    return await _prove(mirror, identity, _value, twin_id, key, version, time_us, with_author)
 
 
 async def prove_update(mirror: Mirror, identity: str, twin_id: str, version: int) -> Proof:
@@ -185,7 +187,7 @@ def _rights(view: View) -> ProofVisibility:
 
 
 def _value(
-    view: View, twin_id: str, key: str, version: int | None, time_us: int | None
+    view: View, twin_id: str, key: str, version: int | None, time_us: int | None, with_author: bool
 ) -> list[_Attempt]:
     twin, rights = view.twin(twin_id), _rights(view)
     kind = state_kinds.twin_leaf_kind(key.encode("ascii", "replace"), Code.BAD_REQUEST)
@@ -200,7 +202,7 @@ def _value(
         return attempts + ([] if written is None else _if_permitted(view, twin_id, written))
     history.require_version(twin, version)
     if kind is state_kinds.SERIES:
-        return _sample(view, twin_id, key, version, time_us)
+        return _sample(view, twin_id, key, version, time_us, with_author)
     return _written(view, twin_id, key, version)
 
 
@@ -234,7 +236,7 @@ def _adds(view: View, twin_id: str, version: int, key: str) -> bool:
 
 
 def _sample(
-    view: View, twin_id: str, key: str, version: int, time_us: int | None
+    view: View, twin_id: str, key: str, version: int, time_us: int | None, with_author: bool
 ) -> list[_Attempt]:
     """Returns the attempts to prove a sample that a version recorded."""
     table, series = schema.samples.c, key.partition("/")[2]
@@ -250,8 +252,9 @@ def _sample(
     if not (is_newest and leaf and leaf.span and leaf.span[-1] == rows[0].time_us):
         return _update(view, twin_id, version)
     comparing.require_sample(rows[0], leaf)
-    state = _leaf(view, _rights(view), twin_id, key, view.height, leaf)
-    return [state, *_if_permitted(view, twin_id, version)]
+    state = [_leaf(view, _rights(view), twin_id, key, view.height, leaf)]
+    signed = _if_permitted(view, twin_id, version)
+    return signed + state if with_author else state + signed
 
 
 def _leaf(

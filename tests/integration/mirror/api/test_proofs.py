@@ -1,6 +1,8 @@
 """Proofs through the mirror: valid offline, equal to the tables, no more than the node gives."""
 
 from contextlib import ExitStack
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -11,10 +13,12 @@ from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
 from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.reading import proving
+from twinledger.mirror.reading import history, proving, twins, vouching
+from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.proofs.verify import verify
 
 DAY = {"from": "2025-01-01", "to": "2025-01-02"}
+ADMIN = "utility/admin"
 SECRET = "the secret recipe"
 
 
@@ -213,3 +217,73 @@ def test_while_the_node_is_silent_answers_come_without_proofs(rig: Rig, monkeypa
     monkeypatch.setattr(Follower, "ledger", property(silent))
     assert rig.get("/members")
     assert rig.refusal("/members", proof="true") == (503, "CONNECTION_LOST")
+
+
+def test_a_value_is_not_proven_by_a_transaction_that_did_not_write_it(rig: Rig, forged: int):
+    with ExitStack() as stack:
+        for column, value in {"version": 2, "number": 3, "json": "3"}.items():
+            where = f"{FLOW} AND height = {forged}"
+            stack.enter_context(rig.tampered("changes", column, value, where))
+        path = "/twins/p-forged/values/flow"
+        assert rig.get(path, at=forged)["value"] == 3
+        assert rig.refusal(path, at=forged, proof="true") == (500, "PROOF_DIFFERS")
+
+
+@pytest.fixture(scope="module")
+def noticed(rig: Rig) -> tuple[TwinDetail, TwinDetail]:
+    """p-page as a page had it at two heights; the second is the newest."""
+    first = rig.write(
+        op.create_twin("p-page", set={"flow": 1, "starts": 0}),
+        op.create_twin("p-page-tank"),
+        op.relate("p-page", "feeds", "p-page-tank"),
+        samples("p-page", 1.0),
+        op.send_command("p-page", "stop", 5, deadline=rig.mirror.now_us() + HOUR_US),
+    )
+    rig.write(
+        op.update_twin("p-page", set={"flow": 2}, increment={"starts": 1}),
+        op.unrelate("p-page", "feeds", "p-page-tank"),
+        samples("p-page", 2.0, first_us=DAY_US + 1),
+    )
+    old, new = (
+        rig.run(rig.mirror.ask(ADMIN, twins.get, "p-page", at=at)) for at in (first.height, None)
+    )
+    return old, new
+
+
+def vouched(rig: Rig, vouch: Any, *arguments: Any, **options: Any) -> Any:
+    """Returns the gap of an answer's proof, or the code of its refusal."""
+    try:
+        return rig.run(vouch(rig.mirror, ADMIN, *arguments, **options)).gap
+    except LedgerError as error:
+        return error.code
+
+
+def test_a_page_made_from_tables_that_were_changed_back_since_is_not_proven(rig: Rig, noticed):
+    for value in (each for twin in noticed for each in (twin.properties[0], twin.series[0].last)):
+        ask = partial(vouched, rig, vouching.for_value, "p-page", with_author=True)
+        other = replace(value.origin, authors=("utility/other",))
+        assert ask(value) == ""
+        assert ask(replace(value, value=9)) is Code.PROOF_DIFFERS
+        assert ask(replace(value, origin=other)) is Code.PROOF_DIFFERS
+    (link,), (command,) = noticed[0].outgoing, noticed[1].commands
+    assert vouched(rig, vouching.for_link, link) == ""
+    assert vouched(rig, vouching.for_link, replace(link, version=6)) is Code.PROOF_DIFFERS
+    assert vouched(rig, vouching.for_request, command) == ""
+    assert vouched(rig, vouching.for_request, replace(command, value=6)) is Code.PROOF_DIFFERS
+
+
+def test_a_proof_names_the_part_of_an_answer_that_it_lacks(rig: Rig, noticed):
+    assert "who" in vouched(rig, vouching.for_value, "p-page", noticed[1].series[0].last)
+    entry = rig.run(rig.mirror.ask(ADMIN, history.of_version, "p-page", 5))
+    assert "increment" in vouched(rig, vouching.for_update, entry)
+    for forgery in ({"key": "reported/other"}, {"new": 9}, {"removed": True}):
+        changes = (replace(entry.changes[0], **forgery),)
+        assert vouched(rig, vouching.for_update, replace(entry, changes=changes)) == "PROOF_DIFFERS"
+
+
+def test_a_whole_number_in_a_series_of_doubles_is_no_forgery(rig: Rig):
+    rig.write(op.create_twin("p-whole"), samples("p-whole", 1.5))
+    height = rig.write(samples("p-whole", 2, first_us=DAY_US + 1)).height
+    assert proof_of(rig, "/twins/p-whole/values/flow")["facts"]["leaf"]["value"] == 2
+    rig.write(samples("p-whole", 2.5, first_us=DAY_US + 2))
+    assert proof_of(rig, "/twins/p-whole", at=height)["kind"] == "twin"

@@ -58,7 +58,7 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
                 with elements.note(f"{authors}, "):
                     elements.block_link(change.origin.height).classes("subtle")
         subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}, by {authors}."
-        verifying.button(visit, claims.of_update(visit, change.twin_id, change.version, subject))
+        verifying.button(visit, claims.of_update(visit, entry, subject, units.values()))
 
 
 def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[str, str]]:

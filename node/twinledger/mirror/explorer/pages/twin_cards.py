@@ -97,8 +97,7 @@ def commands(visit: Visit, twin: TwinDetail) -> None:
                 expired = not command.answered and command.deadline_us <= words.now_us()
                 if command.error or expired:
                     elements.badge("expired" if expired else "failed", "attention")
-                subject = f"The request {command.name} to {twin.id}, without its answer."
-                verifying.button(visit, claims.of_update(visit, twin.id, command.number, subject))
+                verifying.button(visit, claims.of_request(visit, command))
 
 
 def _answer_text(command: Command) -> str:

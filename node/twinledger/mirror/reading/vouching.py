@@ -1,0 +1,163 @@
+"""Proves an answer that a visitor already has: the proof itself must say what that answer says.
+
+`proving` compares a proof with the tables as they are at that moment, and with some of their rows.
+The answer may have come from other rows, or from tables that were changed and then changed back.
+Every function raises the errors of `proving`.
+"""
+
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from twinledger.client.proofs import Proof
+from twinledger.client.records.twins import ChangedProperty, TwinUpdate
+from twinledger.client.wire import from_message
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.mirror.reading import comparing, proving
+from twinledger.mirror.reading.answers import (
+    RELATIONSHIP_PREFIX,
+    HistoryEntry,
+    Link,
+    Value,
+    is_series,
+)
+from twinledger.mirror.reading.comparing import require_equal, same
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.proofs.claims import PropertyClaim
+from twinledger.queries.updates import updates_of
+from twinledger.twins.commands import Command
+from twinledger.twins.records import Action, Origin
+
+_NO_AUTHOR: Final = "who reported it"
+_NO_SUM: Final = "the result of an increment, only the amount that was added"
+_FIELDS_CHANGED: Final = {
+    "create_twin": ("model", "owner", "retired"),
+    "migrate_twin": ("model",),
+    "transfer_twin": ("owner",),
+    "retire_twin": ("retired", "successor"),
+}
+
+
+class Vouched(NamedTuple):
+    """A proof that agrees with an answer, and the part of the answer that it lacks, if any."""
+
+    proof: Proof
+    gap: str = ""
+
+
+async def for_value(
+    mirror: Mirror, identity: str, twin_id: str, value: Value, *, with_author: bool = False
+) -> Vouched:
+    """Returns the proof of a value, with its time and its authors.
+
+    A series' record does not say who recorded its last sample. So `with_author` prefers the
+    transaction, although that discloses more.
+    """
+    key, subject = value.key, f"{value.key} of {twin_id}"
+    proof = await proving.prove_value(
+        mirror,
+        identity,
+        twin_id,
+        key,
+        value.version,
+        time_us=value.time_us,
+        with_author=with_author,
+    )
+    claim = proof.proven.disclosed
+    is_state = isinstance(claim, PropertyClaim)
+    leaf = comparing.proven_leaf(twin_id, claim.leaf) if is_state and claim.leaf else None
+    if value.version is None and (leaf is None or leaf.origin != value.origin):
+        raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
+    if not is_state:
+        return Vouched(proof, _gap_in_update(_update_in(proof, twin_id, value.version), value))
+    if leaf is None or leaf.origin is None:
+        raise comparing.difference(subject)
+    require_equal(True, same(leaf.decoded, value.value), subject)
+    if leaf.span:
+        require_equal(leaf.span[-1], value.time_us, subject)
+        return Vouched(proof, _NO_AUTHOR)
+    _require_origin(leaf.origin, value.origin, subject)
+    require_equal(leaf.origin.effective_time_us, value.time_us, subject)
+    return Vouched(proof)
+
+
+async def for_link(mirror: Mirror, identity: str, link: Link) -> Vouched:
+    """Returns the proof that a relationship was made."""
+    value = Value(link.key, None, link.origin.effective_time_us, link.version, link.origin)
+    return await for_value(mirror, identity, link.source_id, value)
+
+
+async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> Vouched:
+    """Returns the proof of an update and of the values that it wrote, but not of earlier ones."""
+    twin_id, version = entry.update.twin_id, entry.update.version
+    proof = await proving.prove_update(mirror, identity, twin_id, version)
+    update, subject = _update_in(proof, twin_id, version), f"{twin_id}, version {version}"
+    if not entry.update.withheld:  # else its author has the proof of more than it may read
+        require_equal(update.operation, entry.update.operation, subject)
+        _require_origin(update.origin, entry.update.origin, subject)
+    signed, gap = _changes(update), ""
+    for each in entry.changes:
+        if each.key in signed:
+            change = signed[each.key]
+            require_equal(change.action is Action.DELETE, each.removed, subject)
+            if change.action is Action.INCREMENT:
+                gap = _NO_SUM
+            else:
+                require_equal(True, same(change.value, each.new), subject)
+        else:
+            require_equal(True, each.key in _FIELDS_CHANGED.get(update.kind or "", ()), subject)
+    return Vouched(proof, gap)
+
+
+async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouched:
+    """Returns the proof that a command was sent, without its answer."""
+    proof = await proving.prove_update(mirror, identity, command.twin_id, command.number)
+    update = _update_in(proof, command.twin_id, command.number)
+    sent, subject = update.operation.send_command, f"a request to {command.twin_id}"
+    require_equal((sent.name, update.origin.authors[0]), (command.name, command.sender), subject)
+    signed = from_message(sent.value) if sent.HasField("value") else None
+    require_equal(True, same(signed, command.value), subject)
+    return Vouched(proof)
+
+
+def _update_in(proof: Proof, twin_id: str, version: int | None) -> TwinUpdate:
+    """Returns one update out of a proven transaction."""
+    claim = proof.proven.disclosed
+    header = BlockHeader.decode(claim.block.header)
+    for message in updates_of(header, [claim.transaction], [claim.receipt]):
+        if (message.twin_id, message.version) == (twin_id, version):
+            return TwinUpdate.from_message(message)
+    raise comparing.difference(f"{twin_id}, version {version}")
+
+
+def _gap_in_update(update: TwinUpdate, value: Value) -> str:
+    """Raises PROOF_DIFFERS unless an update wrote a value. Returns what it does not show of it."""
+    subject = f"{value.key} of {update.twin_id}"
+    _require_origin(update.origin, value.origin, subject)
+    if is_series(value.key):
+        samples = comparing.recorded(update).get(value.path, ())
+        wrote = any(time_us == value.time_us and same(n, value.value) for time_us, n in samples)
+        require_equal(True, wrote, subject)
+        return ""
+    require_equal(update.origin.effective_time_us, value.time_us, subject)
+    if value.key.startswith(RELATIONSHIP_PREFIX):
+        link = update.operation.relate
+        require_equal(f"{link.name}/{link.target_id}", value.path, subject)
+        return ""
+    change = _changes(update).get(value.key)
+    if change is None or change.action is Action.DELETE:
+        raise comparing.difference(subject)
+    if change.action is Action.INCREMENT:
+        return _NO_SUM
+    require_equal(True, same(change.value, value.value), subject)
+    return ""
+
+
+def _changes(update: TwinUpdate) -> dict[str, ChangedProperty]:
+    """Returns an update's last change of each key."""
+    return {f"{each.section}/{each.path}": each for each in update.changes}
+
+
+def _require_origin(proven: Origin, answered: Origin, subject: str) -> None:
+    """Compares two origins, but not the position in the block, which `_update_in` lacks."""
+    require_equal(replace(proven, index=answered.index), answered, subject)
