@@ -61,7 +61,7 @@ def trace(
     max_twins: int,
     outgoing: EdgeSource,
     incoming: EdgeSource,
-    visible: Callable[[Edge], bool],
+    visible: Callable[[Edge], bool] | None,
 ) -> Neighbourhood:
     """Follows relationships breadth first from a twin.
 
@@ -74,7 +74,8 @@ def trace(
             the smallest ids of that level stay.
         outgoing: The (name, target) pairs that leave a twin.
         incoming: The (name, source) pairs that arrive at a twin.
-        visible: Whether the caller may see a relationship and both of its twins.
+        visible: Whether the caller may see a relationship and both of its twins; None if
+            nothing is hidden from it.
 
     Raises:
         ValueError: max_depth or max_twins is out of range.
@@ -95,6 +96,10 @@ def trace(
             return []
         pairs = list(islice((outgoing if downstream else incoming)(twin), MAX_READ + 1 - read))
         read += len(pairs)
+        if read > MAX_READ and visible is not None:
+            # Which of its own relationships were still read would tell the caller how many hidden
+            # ones sort before them, and so spell out their names.
+            return []
         edges = {
             Edge(twin, name, other) if downstream else Edge(other, name, twin)
             for name, other in pairs

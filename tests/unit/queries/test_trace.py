@@ -2,7 +2,7 @@
 
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 import pytest
 from hypothesis import given
@@ -141,6 +141,21 @@ def test_relationships_that_are_not_followed_cannot_make_a_trace_expensive(
     result = trace("hub", Direction.UPSTREAM, 5, names, 10, crowd, crowd, lambda _: visible)
     assert result == Neighbourhood({"hub": 0}, [], truncated=True)
     assert len(read) == MAX_READ + 1
+
+
+def test_the_limit_does_not_tell_whether_a_hidden_twin_sorts_before_a_visible_one() -> None:
+    def upstream(hidden: str, visible: Callable[[Edge], bool] | None) -> Neighbourhood:
+        pairs = [("adds", f"t{number}") for number in range(MAX_READ)]
+        pairs += sorted([("feeds", "m"), ("feeds", hidden)])
+
+        def edges(twin: str) -> list[tuple[str, str]]:
+            return pairs if twin == "hub" else []
+
+        return trace("hub", Direction.UPSTREAM, 1, ["feeds"], 10, edges, edges, visible)
+
+    first, last = (upstream(hidden, lambda edge: edge.source == "m") for hidden in "az")
+    assert first == last
+    assert "m" in upstream("z", None).depths
 
 
 def test_a_twin_nobody_relates_to_is_alone_in_its_trace() -> None:

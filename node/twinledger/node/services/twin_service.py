@@ -407,7 +407,7 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
                 request.max_twins or MAX_TWINS,
                 lambda twin_id: _outgoing(state, twin_id),
                 state.incoming,
-                lambda edge: visibility.follows(*edge),
+                None if visibility.whole else lambda edge: visibility.follows(*edge),
             )
         except ValueError as error:
             raise LedgerError(Code.BAD_REQUEST, str(error)) from error
