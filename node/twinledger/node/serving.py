@@ -257,6 +257,7 @@ def _client_services(
         TwinService(chain, Updates(chain), parts.feed, parts.watchers, parts.readers),
         ConsortiumService(chain, chain_id),
         MirrorService(
+            member=resources.member,
             chain=chain,
             feed=parts.feed,
             heads=parts.heads,

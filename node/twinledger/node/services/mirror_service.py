@@ -6,6 +6,7 @@ between two messages. A stream of the state pins the chain, so it has a gate and
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import ClassVar, Final, NamedTuple
 
@@ -36,6 +37,8 @@ GATHER_S: Final = 0.02
 """The pause of a stream that has caught up, so that a busy chain is sent in few messages."""
 
 MAX_STATE_STREAMS: Final = 2
+MAX_FOREIGN_STATE_STREAMS: Final = 1
+"""Those for all other members together, who so cannot keep this member's mirror from starting."""
 CERTIFYING_S: Final = 10.0
 """How long a pinned state waits for its block to be certified."""
 STATE_MESSAGE_S: Final = 60.0
@@ -57,6 +60,7 @@ class MirrorService:
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["MirrorService"]
 
+    member: str
     chain: ChainStore
     feed: Feed[Outcome]
     heads: Heads
@@ -64,6 +68,7 @@ class MirrorService:
     archive: Archive
     readers: ReaderThreads
     _state_streams: Gate = field(default_factory=lambda: Gate(MAX_STATE_STREAMS))
+    _foreign_streams: Gate = field(default_factory=lambda: Gate(MAX_FOREIGN_STATE_STREAMS))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def stream_certified_blocks(
@@ -116,9 +121,10 @@ class MirrorService:
     ) -> None:
         """Puts the messages of the state into a queue, and then None or the error."""
         outcome: Exception | None = None
+        share = nullcontext() if caller.record.member == self.member else self._foreign_streams
         try:
             async with asyncio.timeout(STATE_STREAM_S):
-                with self._state_streams, self.chain.snapshot() as state:
+                with share, self._state_streams, self.chain.snapshot() as state:
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""
                     while after is not None:

@@ -50,6 +50,7 @@ def small_messages(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def service(chain: Chain, certified: int | None = None) -> MirrorService:
     return MirrorService(
+        member="utility",
         chain=chain.stores.chain,
         feed=Feed(chain.height, chain.height if certified is None else certified),
         heads=cast("Any", SimpleNamespace(certificate=None)),
@@ -64,8 +65,8 @@ def blocks_from(node: MirrorService, height: int) -> Stream:
     return cast("Stream", node.stream_certified_blocks(request, AUDITOR))
 
 
-def state_of(node: MirrorService) -> Stream:
-    return cast("Stream", node.stream_state(pb.StreamStateRequest(), AUDITOR))
+def state_of(node: MirrorService, caller: Any = AUDITOR) -> Stream:
+    return cast("Stream", node.stream_state(pb.StreamStateRequest(), caller))
 
 
 async def all_blocks(node: MirrorService) -> list[Blocks]:
@@ -206,6 +207,18 @@ async def test_two_states_are_sent_at_a_time(chain: Chain) -> None:
         with refused(Code.OVERLOADED):
             await anext(state_of(node))
     assert [raw async for raw in state_of(node)]
+
+
+@pytest.mark.usefixtures("small_messages")
+@looped
+async def test_other_members_cannot_take_both_turns_at_the_state(chain: Chain) -> None:
+    node = service(chain)
+    foreign: Any = SimpleNamespace(sender=AUDITOR.sender, record=SimpleNamespace(member="maker"))
+    async with aclosing(state_of(node, foreign)) as first:
+        await anext(first)
+        with refused(Code.OVERLOADED):
+            await anext(state_of(node, foreign))
+        assert [raw async for raw in state_of(node)]
 
 
 @pytest.mark.usefixtures("small_messages")

@@ -27,7 +27,9 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 AUDITOR: Any = SimpleNamespace(
     sender=sender(),
-    record=SimpleNamespace(identity=IdentityName("utility/auditor"), role=Role.AUDITOR),
+    record=SimpleNamespace(
+        identity=IdentityName("utility/auditor"), member="utility", role=Role.AUDITOR
+    ),
     recheck=lambda: None,
     now_us=lambda: 0,
 )
