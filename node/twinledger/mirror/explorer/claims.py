@@ -188,7 +188,7 @@ def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
 def _last_reading(view: View, twin: RankedTwin) -> Value:
     """Returns the last of a twin's readings in a period."""
     detail = twins.get(view, twin.id, time_us=twin.span.latest_us) if twin.span else None
-    last = next((each for each in detail.values if each.key == twin.key), None) if detail else None
+    last = detail.values.get(twin.key) if detail else None
     if last is None:
         raise LedgerError(Code.PRUNED, "the mirror has only the totals of these readings")
     return last

@@ -6,7 +6,7 @@ Every function raises the errors of `proving`.
 """
 
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from twinledger.client.proofs import Proof
 from twinledger.client.records.twins import ChangedProperty, TwinUpdate
@@ -23,7 +23,7 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.comparing import require_equal, same
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.proofs.claims import PropertyClaim
+from twinledger.proofs.claims import PropertyClaim, TransactionClaim
 from twinledger.queries.updates import updates_of
 from twinledger.twins.commands import Command
 from twinledger.twins.records import Action, Origin
@@ -64,11 +64,11 @@ async def for_value(
         with_author=with_author,
     )
     claim = proof.proven.disclosed
-    is_state = isinstance(claim, PropertyClaim)
-    leaf = comparing.proven_leaf(twin_id, claim.leaf) if is_state and claim.leaf else None
+    disclosed = claim.leaf if isinstance(claim, PropertyClaim) else None
+    leaf = None if disclosed is None else comparing.proven_leaf(twin_id, disclosed)
     if value.version is None and (leaf is None or leaf.origin != value.origin):
         raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
-    if not is_state:
+    if not isinstance(claim, PropertyClaim):
         return Vouched(proof, _gap_in_update(_update_in(proof, twin_id, value.version), value))
     if leaf is None or leaf.origin is None:
         raise comparing.difference(subject)
@@ -122,7 +122,7 @@ async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouche
 
 def _update_in(proof: Proof, twin_id: str, version: int | None) -> TwinUpdate:
     """Returns one update out of a proven transaction."""
-    claim = proof.proven.disclosed
+    claim = cast("TransactionClaim", proof.proven.disclosed)
     header = BlockHeader.decode(claim.block.header)
     for message in updates_of(header, [claim.transaction], [claim.receipt]):
         if (message.twin_id, message.version) == (twin_id, version):
