@@ -22,7 +22,7 @@ from twinledger.twins.access_rules import Permission
 
 HOUR_US = 3_600_000_000
 PASSWORD = "correct horse battery"
-LOGINS = {"ada": "utility/admin", "guest": "maintenance/guest"}
+LOGINS = {"ada": "utility/admin", "guest": "maintenance/guest", "meter": "utility/meter"}
 """The guest may read no twin."""
 MARKUP = "<img src=//evil.example/x onerror=hit()></script>{{hit()}}${hit()}`\"'{c}**b**"
 CHARGER = "dtmi:utility:Charger;1"

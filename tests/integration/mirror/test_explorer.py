@@ -220,6 +220,16 @@ def test_a_login_sees_only_what_its_identity_may_read(site, page):
 
 
 @pytest.mark.full
+def test_a_device_is_not_told_the_status_of_the_node(site, page):
+    site.open(page, "/members")
+    expect(page.get_by_role("main")).to_contain_text(", leads")
+    page.context.clear_cookies()
+    site.open(page, "/members", "meter")
+    expect(page.get_by_role("main")).to_contain_text("maintenance-1")
+    assert ", leads" not in page.content()
+
+
+@pytest.mark.full
 def test_no_address_breaks_a_page(site, page):
     site.open(page, f"/blocks/{site.depot.height}", "guest")
     expect(page.get_by_role("main")).to_contain_text("Its transactions are not shown")

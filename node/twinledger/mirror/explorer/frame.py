@@ -156,10 +156,12 @@ def _height_text(progress: Progress) -> str:
 
 async def _fill(page: Page, visit: Visit, main: Tag) -> None:
     with main:
-        _warning_if_held_up(visit)
+        draw_warning = _warning_if_held_up(visit)
         waiting = elements.loading(page.section.lower() or "the page").classes("first")
         try:
             with elements.line(classes="stack content") as content:
+                await visit.read_role()
+                draw_warning()
                 await page.show(visit)
         except LedgerError as error:
             ui.context.client.status_code = status_of(error)
@@ -175,8 +177,8 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
                 waiting.delete()
 
 
-def _warning_if_held_up(visit: Visit) -> None:
-    """Adds the warning, on every page, that the mirror has stopped following."""
+def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
+    """Adds the warning that the mirror has stopped following, and returns what draws it anew."""
     box = elements.line(classes="region")
 
     def draw() -> None:
@@ -190,13 +192,15 @@ def _warning_if_held_up(visit: Visit) -> None:
                 headline += f" You see the ledger up to block {progress.height:,}."
             advice = "Start the node; the mirror continues by itself. Verify needs it too."
             reason = progress.error
-            elements.alarm(headline, f"{reason.message} {advice if silent else reason.next_step}")
+            details = f"{reason.message} {advice if silent else reason.next_step}"
+            elements.alarm(headline, details if visit.is_staff else "Tell whoever runs it.")
 
     async def redraw() -> None:
         draw()
 
     draw()
     visit.follow(redraw)
+    return draw
 
 
 def _refusal(visit: Visit, error: LedgerError) -> None:

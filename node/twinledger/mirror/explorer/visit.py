@@ -10,8 +10,10 @@ from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 from fastapi import Request
 from nicegui import ui
 
+from twinledger.client.records.chain import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
@@ -42,6 +44,7 @@ class Visit:
         request: The request for the page; its `path_params` name the twin or block.
         mirror: The mirror.
         parameters: The parameters of the page's address now.
+        is_staff: Whether the visitor is known to be one to whom a node would tell its status.
         overlay: Holds the one dialog, outside any list that may be drawn anew meanwhile.
     """
 
@@ -49,6 +52,7 @@ class Visit:
         self.request = request
         self.mirror = mirror_of(request)
         self.parameters = dict(request.query_params)
+        self.is_staff = self.identity == self.mirror.follower.identity
         self.overlay = Tag("div")
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
@@ -70,6 +74,15 @@ class Visit:
     ) -> Answer:
         """Runs a function of `mirror/reading` as the visitor, outside the event loop."""
         return await self.mirror.ask(self.identity, lambda view: function(view, *args, **kwargs))
+
+    async def read_role(self) -> None:
+        """Sets `is_staff`, or raises LedgerError."""
+        self.is_staff = self.is_staff or await self.ask(lambda view: view.reader.role in STAFF)
+
+    @property
+    def node_status(self) -> NodeStatus | None:
+        """The status of the mirror's node; None if that is silent, or the visitor is no staff."""
+        return self.mirror.follower.progress.node if self.is_staff else None
 
     def parameter(self, name: str, default: str = "") -> str:
         """Returns a parameter of the address."""

@@ -140,7 +140,7 @@ class TwinDetail:
         incoming: Relationships that point to it, by name and source.
         more_incoming: Whether there are more of those than are listed.
         policy: Its own rules, as they are now.
-        partial: Whether it has parts that this identity may not read.
+        partial: Whether, at that height, it has parts that this identity may not read.
         height: The height at which it was read.
         time_us: The effective time that was asked for, or None.
     """

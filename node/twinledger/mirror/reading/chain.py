@@ -51,8 +51,8 @@ class Transaction:
     Attributes:
         code: The node's reason why it had no effect, which no proof covers; None if it had one.
         failed_operation: The index of the operation that failed, according to the node; or None.
-        operations: As they were signed. Empty if the bytes are malformed, and for a reader who
-            neither signed them nor reads all: a node gives those only the receipt.
+        operations: As they were signed. Empty if the bytes are malformed. They and `authors` are
+            empty for a reader who neither signed nor reads all: a node gives it only the receipt.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
         events: Its effects, one for each operation.
     """
@@ -168,7 +168,7 @@ def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
         height=row.height,
         index=row.transaction_index,
         block_time_us=block_time_us,
-        authors=authors,
+        authors=authors if readable else (),
         outcome=receipt.outcome,
         code=row.code,
         failed_operation=row.failed_operation,

@@ -55,6 +55,9 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     }
     parts = [models.described(twin.model, part) for part in every if part.key in readable]
     incoming = _incoming(moment, twin.twin_id)
+    partial = len(readable) < len(every) + len(commands)
+    if time_us is not None and not view.visibility.whole:
+        partial = get(view, twin_id).partial  # or it would tell when a hidden value was observed
     return TwinDetail(
         id=twin.twin_id,
         model=twin.model,
@@ -70,7 +73,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         incoming=tuple(incoming[:INCOMING_MAX]),
         more_incoming=len(incoming) > INCOMING_MAX,
         policy=_policy(view, twin.twin_id),
-        partial=len(readable) < len(every) + len(commands),
+        partial=partial,
         height=view.height,
         time_us=time_us,
     )

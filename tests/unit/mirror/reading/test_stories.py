@@ -188,6 +188,8 @@ def test_a_member_gets_the_receipts_of_its_own_transactions_and_no_hidden_values
     with viewed(mirrored.database, GATEWAY) as view:
         receipt, lock = chain.transaction(view, own.transaction_id), twins.get(view, "lock")
         assert twins.get(view.at(3), "lock").commands == ()
+        assert twins.get(view, "lock", time_us=0).partial  # the pin's time is hidden too
+        assert receipt.authors == ()
         with refused(Code.TRANSACTION_NOT_FOUND):
             chain.transaction(view, foreign.transaction_id)
     assert (receipt.events, receipt.operations, receipt.sentences) == (own.events, (), ())

@@ -134,7 +134,8 @@ async def show_transaction(visit: Visit) -> None:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, excerpt(text)) from None
     transaction = await visit.ask(chain.transaction, transaction_id)
     recorded = f"Recorded on {words.moment(transaction.block_time_us, seconds=True)}."
-    title = f"Transaction by {words.authors(transaction.authors)}"
+    authors = transaction.authors
+    title = f"Transaction by {words.authors(authors)}" if authors else "Transaction"
     heading = frame.heading(title, recorded, above=frame.section("Blocks"))
     with heading.actions:
         verifying.button(visit, claims.of_transaction(visit, transaction_id))
@@ -150,7 +151,7 @@ async def show_transaction(visit: Visit) -> None:
         with narrow, elements.card("In the ledger"):
             with elements.fact(f"entry {transaction.index + 1:,} of"):
                 elements.block_link(transaction.height)
-            elements.facts({"signed by": ", ".join(transaction.authors)})
+            elements.facts({"signed by": ", ".join(authors) or "an identity of your member"})
             elements.facts({"id": transaction.transaction_id.hex()}, "hash")
 
 

@@ -49,14 +49,14 @@ def _expiry_us(node: Node) -> int:
 
 
 def _is_away(visit: Visit, node: Node) -> bool:
-    status = visit.mirror.follower.progress.node
+    status = visit.node_status
     return status is not None and any(
         each.node_id == node.node_id and not each.connected for each in status.peers
     )
 
 
 def _node_remarks(visit: Visit, node: Node) -> str:
-    status, now_us = visit.mirror.follower.progress.node, words.now_us()
+    status, now_us = visit.node_status, words.now_us()
     remarks = {
         ", leads": status is not None and status.leader_id == node.node_id,
         ", does not answer": _is_away(visit, node),
