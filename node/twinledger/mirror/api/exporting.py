@@ -77,7 +77,13 @@ class _ListOptions:
 
         async def read(limit: int, after: str | None) -> Page[Any]:
             height = None if after else at  # a cursor has its own height
-            return await asking.ask(question, *args, at=height, limit=limit, after=after, **kwargs)
+            try:
+                options = {"at": height, "limit": limit, "after": after, **kwargs}
+                return await asking.ask(question, *args, **options)
+            except LedgerError as error:
+                if error.code is not Code.ANSWER_TOO_LARGE or limit == 1:
+                    raise
+            return await read(max(1, limit // 8), after)  # a page of large values is shorter
 
         if self.form == "json":
             page = await read(self.limit or PAGE_DEFAULT, self.after)

@@ -24,7 +24,7 @@ from twinledger.mirror.reading.answers import (
     ValueChange,
 )
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import clamped, logged_keys
 from twinledger.mirror.reading.view import View
@@ -106,6 +106,7 @@ def require_version(twin: TwinRecord, version: int) -> None:
 def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
     """Returns the newest updates that the reader may read, at least in part."""
     check_limit(limit)
+    view = view.briefly()
     query = _locations().where(_UPDATES.height <= view.height, rights.sees(view, _UPDATES.twin_id))
     if not view.visibility.whole:
         query = query.where(_UPDATES.height > view.height - BLOCKS_EXAMINED)
@@ -244,22 +245,33 @@ def _entries(view: View, twin_id: TwinId, updates: Sequence[TwinUpdate]) -> list
 def _changes(
     view: View, twin_id: TwinId, versions: Sequence[int]
 ) -> Iterator[tuple[int, ValueChange]]:
-    """Yields the readable changes of some versions, by key. Unknown values are left out."""
+    """Yields the readable changes of some versions, by key.
+
+    One is left out if its value is unknown, or if the old one is too large for the view. The new
+    values are no larger than their transactions.
+    """
     change, earlier = schema.changes.c, alias(schema.changes, "changes")
-    old = (
-        select(earlier.c.json)
-        .where(earlier.c.twin_id == twin_id, earlier.c.key == change.key)
-        .where(earlier.c.version < change.version)
-        .order_by(earlier.c.version.desc())
-        .limit(1)
-    )
-    query = select(change.version, change.key, change.removed, change.json, old.scalar_subquery())
+
+    def old(column: Sql, key: Sql | str, version: Sql | int) -> Select[Any]:
+        of_key = select(column).where(earlier.c.twin_id == twin_id, earlier.c.key == key)
+        return of_key.where(earlier.c.version < version).order_by(earlier.c.version.desc()).limit(1)
+
+    olds = [
+        old(column(earlier.c.json), change.key, change.version).scalar_subquery()
+        for column in (large_values.small, large_values.length)
+    ]
+    query = select(change.version, change.key, change.removed, change.json, *olds)
     query = query.where(change.twin_id == twin_id, change.key.in_(select(logged_keys(twin_id))))
     query = query.where(change.version.in_(versions), change.copied_at_height.is_(None))
     query = query.order_by(change.key)
-    for version, key, removed, json, old_json in view.rows(query):
+    for version, key, removed, json, small, large in view.rows(query):
         if key.startswith(RELATIONSHIP_PREFIX) or not (removed or json):
             continue
+        if large and not large_values.fits(view, large):
+            continue
         if "/" not in key or view.visibility.reads(twin_id, key):
+            old_json = small
+            if large:
+                old_json = large_values.fetch(view, large, old(earlier.c.json, key, version))
             before, after = (text and values.value_of(text) for text in (old_json, json))
             yield version, ValueChange(key, before, after, old_json is not None, removed)

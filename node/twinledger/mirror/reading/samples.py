@@ -6,11 +6,11 @@ is answered like one that does not exist: without values.
 
 import re
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
-from sqlalchemy import BigInteger, bindparam, literal, select, tuple_
+from sqlalchemy import BigInteger, Row, bindparam, literal, null, select, tuple_
 
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt
@@ -26,7 +26,8 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.sql.aliases import alias
+from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
@@ -86,7 +87,12 @@ def page(
         update.c.twin_id == table.c.twin_id, update.c.version == table.c.version
     )
     author_column = authors.scalar_subquery() if is_series(key) else table.c.authors
-    query = rows.of(twin_id, *order, table.c.number, table.c.json, author_column.label("authors"))
+    json: Sql = table.c.json
+    large: Sql = null()
+    if not is_series(key):  # a sample is never much larger than a small value
+        json, large = large_values.small(json), large_values.length(json)
+    columns = json.label("json"), large.label("large"), author_column.label("authors")
+    query = rows.of(twin_id, *order, table.c.number, *columns)
     query = query.where(Period.of(from_us, to_us).includes(table.c.time_us))
     if paging.position:
         start = (literal(each, BigInteger) for each in paging.position[: len(order)])
@@ -96,13 +102,15 @@ def page(
         limit,
         lambda row: (row.time_us, row.version, row.position if is_series(key) else 0),
     )
+
+    def value_of(row: Row[Any]) -> CanonicalValue:
+        if not row.large:
+            return values.sample_of(row.number, row.json)
+        whole = rows.of(twin_id, table.c.json).where(table.c.version == row.version)
+        return values.value_of(large_values.fetch(view, row.large, whole))
+
     samples = [
-        Sample(
-            row.time_us,
-            values.sample_of(row.number, row.json),
-            row.version,
-            tuple(row.authors.split()),
-        )
+        Sample(row.time_us, value_of(row), row.version, tuple(row.authors.split()))
         for row in listed
     ]
     return paging.page(samples, last)

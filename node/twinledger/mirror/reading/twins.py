@@ -14,7 +14,7 @@ from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.sql import fetching, rights, sorting
+from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows
 from twinledger.mirror.reading.sql.selecting import Selection
@@ -78,6 +78,8 @@ def values_at(
 ) -> dict[str, Point]:
     """Returns the value at a path by twin id, for the first `limit` twins that have one.
 
+    It is for maps: large values of properties are left out.
+
     Args:
         view: The view.
         path: The path.
@@ -100,15 +102,21 @@ def values_at(
         columns = _point_columns(moment, twin.c.twin_id, key)
         query = select(twin.c.twin_id, *columns).where(moment.has(twin.c.twin_id, [key]), chosen)
         for twin_id, number, json, *rest in view.rows(query.order_by(twin.c.twin_id).limit(limit)):
-            points[twin_id] = Point(key, values.sample_of(number, json), *rest)
+            if number is not None or json is not None:
+                points[twin_id] = Point(key, values.sample_of(number, json), *rest)
     return dict(sorted(points.items())[:limit])
 
 
 def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
     """Returns the number, the JSON, the time and the version of a value that exists."""
     if not is_series(key):
-        picks: list[Pick] = [attrgetter(name) for name in ("c.number", "c.json", "c.time_us")]
-        return [moment.change(twin_id, key, pick) for pick in (*picks, fetching.known_version)]
+        picks: list[Pick] = [
+            attrgetter("c.number"),
+            lambda change: large_values.small(change.c.json),
+            attrgetter("c.time_us"),
+            fetching.known_version,
+        ]
+        return [moment.change(twin_id, key, pick) for pick in picks]
     rows = Rows.current(key)
     columns = fetching.last_sample_columns(moment, rows.table)
     return [rows.of(twin_id, column).scalar_subquery() for column in columns]

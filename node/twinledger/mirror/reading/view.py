@@ -1,8 +1,8 @@
 """The ledger at one height, as one identity may see it. Every question takes such a view."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from typing import Any, Self
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, Self
 
 from sqlalchemy import Connection, Executable, select
 
@@ -13,6 +13,16 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
+
+LARGE_CHARACTERS_MAX: Final = 8 << 20
+"""The JSON of all large values that one question may fetch."""
+
+
+@dataclass(slots=True)
+class Allowance:
+    """The characters of large values that a question may still fetch."""
+
+    characters: int = LARGE_CHARACTERS_MAX
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +35,9 @@ class View:
         height: The height that questions are about.
         newest_height: The height of the state tables.
         history_from: The first height from which no block's body is missing.
+        brief: Whether large values are left out. A page about many twins wants that, or one twin
+            could make it slow for everybody.
+        allowance: It is shared by all views of one question.
     """
 
     connection: Connection
@@ -32,6 +45,8 @@ class View:
     height: int
     newest_height: int
     history_from: int
+    brief: bool = False
+    allowance: Allowance = field(default_factory=Allowance, compare=False)
 
     @classmethod
     def open(cls, connection: Connection, identity: str, now_us: int) -> Self:
@@ -85,6 +100,10 @@ class View:
         if height < oldest:
             raise LedgerError(Code.PRUNED, f"the oldest height that the mirror has is {oldest}")
         return replace(self, height=height)
+
+    def briefly(self) -> Self:
+        """Returns the view that leaves out large values."""
+        return replace(self, brief=True)
 
     def twin(self, twin_id: str) -> TwinRecord:
         """Returns a twin's newest record. Raises TWIN_NOT_FOUND, also for a hidden twin."""

@@ -69,6 +69,20 @@ def test_pandas_reads_lists_and_samples_by_their_url(rig: Rig, form: str):
     assert list(read("/blocks?at=1")["height"]) == [1, 0]
 
 
+def test_pages_get_shorter_where_their_values_are_too_large(rig: Rig, monkeypatch):
+    page = twins.page
+
+    def one_at_a_time(view, *arguments, limit, **options):
+        if limit > 1:
+            raise LedgerError(Code.ANSWER_TOO_LARGE)
+        return page(view, *arguments, limit=limit, **options)
+
+    monkeypatch.setattr(twins, "page", one_at_a_time)
+    assert list(pd.read_csv(f"{rig.url}/api/v1/twins?model=Exported&format=csv")["id"]) == [
+        f"x-{n}" for n in range(7)
+    ]
+
+
 def test_an_export_stays_at_the_height_of_its_first_page(rig: Rig, monkeypatch):
     before = rig.write(op.update_twin("x-6", set={"mark": "before"}))
     on_second_page(monkeypatch, lambda: rig.write(op.update_twin("x-6", set={"mark": "after"})))

@@ -110,7 +110,7 @@ def _listing(
     columns = [path for path in dict.fromkeys(asked) if path != "id"]
     columns += [key for key in usual if not any(key in filters.keys_of(each) for each in columns)]
     columns = columns[: _COLUMNS_OF_A_MODEL if where.model else _CANDIDATES]
-    page = twins.page(view, where, sort=sort, columns=columns, limit=_PAGE, after=after)
+    page = twins.page(view.briefly(), where, sort=sort, columns=columns, limit=_PAGE, after=after)
     return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms)
 
 

@@ -1,6 +1,6 @@
 """The parts from which queries about twins are built, the same for SQLite and PostgreSQL.
 
 Read in this order: `aliases`, `rights` (who reads what), `lookups` (one value at a moment),
-`selecting` (the twins of a filter), `sorting` (their order), `fetching` (values with their
-origins), `periods` (statistics over time).
+`selecting` (the twins of a filter), `sorting` (their order), `large_values` (a bound on
+memory), `fetching` (values with their origins), `periods` (statistics over time).
 """

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from sqlalchemy import FromClause, Row, and_, case, func, literal, null, select
+from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal, select
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value
+from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, original_version
 from twinledger.mirror.reading.view import View
@@ -25,19 +26,36 @@ def current_properties(
     """Yields the twin and the value of some rows of `properties`, ignoring rights."""
     key = table.c.section + "/" + table.c.path
     version = moment.change(table.c.twin_id, key, known_version)
-    for row in moment.view.rows(
-        select(table, key.label("key"), version.label("version")).where(where)
-    ):
-        yield row.twin_id, _value(row, row.version)
+    columns = *_columns(table), key.label("key"), version.label("version")
+    for row in moment.view.rows(select(*columns).where(where)):
+        if not row.large:
+            yield row.twin_id, _value(row, row.json, row.version)
+        elif not moment.view.brief:
+            json = large_values.fetch(moment.view, row.large, _json_of(schema.properties, row))
+            yield row.twin_id, _value(row, json, row.version)
+
+
+def _columns(table: FromClause) -> list[Sql]:
+    """Returns a table's columns, with only small values; `large` is the length of any other."""
+    return [
+        *(each for each in table.columns if each.name not in ("text", "json")),
+        large_values.small(table.c.json).label("json"),
+        large_values.length(table.c.json).label("large"),
+    ]
+
+
+def _json_of(table: Table, row: Row[Any]) -> Select[Any]:
+    same = (each == getattr(row, each.name) for each in table.primary_key)
+    return select(table.c.json).where(*same)
 
 
 def current_links(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
     """Yields the source and, with the value None, some rows of `relationships`, ignoring rights."""
     key = link_key(table)
     version = moment.change(table.c.source_id, key, known_version)
-    columns = key.label("key"), null().label("json"), version.label("version")
+    columns = key.label("key"), version.label("version")
     for row in moment.view.rows(select(table, *columns).where(where)):
-        yield row.source_id, _value(row, row.version)
+        yield row.source_id, _value(row, None, row.version)
 
 
 def link_key(table: FromClause) -> Sql:
@@ -54,16 +72,17 @@ def past_parts(
     wanted = pairs.where(*where).cte().prefix_with("MATERIALIZED")
     change = alias(schema.changes, "past_parts")
     same = and_(*(change.c[name] == wanted.c[name] for name in ("twin_id", "key", "version")))
-    query = select(change, known_version(change).label("known")).select_from(
+    query = select(*_columns(change), known_version(change).label("known")).select_from(
         wanted.outerjoin(change, same)
     )
     for row in moment.view.rows(query):
-        if (
-            row.twin_id is not None
-            and not row.removed
-            and (row.json or row.key.startswith(RELATIONSHIP_PREFIX))
-        ):
-            yield row.twin_id, _value(row, row.known)
+        if row.twin_id is None or row.removed:
+            continue
+        if row.json or row.key.startswith(RELATIONSHIP_PREFIX):
+            yield row.twin_id, _value(row, row.json, row.known)
+        elif row.large and not moment.view.brief:
+            json = large_values.fetch(moment.view, row.large, _json_of(schema.changes, row))
+            yield row.twin_id, _value(row, json, row.known)
 
 
 def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
@@ -128,9 +147,9 @@ def known_version(change: FromClause) -> Sql:
     )
 
 
-def _value(row: Row[Any], version: int | None) -> Value:
+def _value(row: Row[Any], json: str | None, version: int | None) -> Value:
     origin = values.origin_of(row)
-    value = None if row.json is None else values.value_of(row.json)
+    value = None if json is None else values.value_of(json)
     return Value(row.key, value, origin.effective_time_us, version, origin)
 
 

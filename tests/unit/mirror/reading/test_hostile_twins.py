@@ -1,0 +1,67 @@
+"""One twin cannot spoil the questions about all of them."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from tests.postgres import empty_database
+from tests.unit.execution.chain import START_US
+from tests.unit.ledger.refusals import refused
+from tests.unit.mirror.mirrored import Mirrored
+from twinledger.client import operations as op
+from twinledger.ledger.errors import Code
+from twinledger.mirror.reading import history, samples, twins
+from twinledger.mirror.reading.view import Allowance, View
+
+LARGE = "x" * 2_000
+BEFORE_DELETION = 2
+
+
+@pytest.fixture(
+    scope="module", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
+)
+def mirrored(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
+    with Mirrored(empty_database(request, request.param)) as mirrored:
+        mirrored.run(*(op.create_twin(each, set={"x": 1, "y": 2, "note": "ok"}) for each in "ab"))
+        junk = {f"a{number}/{axis}": 0 for number in range(6) for axis in "xy"}
+        mirrored.run(op.create_twin("bad", set={"note": LARGE, "old": LARGE}, desired=junk))
+        mirrored.run(op.update_twin("bad", set={"note": LARGE + "!"}, delete=["old"]))
+        yield mirrored
+
+
+@pytest.fixture
+def view(mirrored: Mirrored) -> Iterator[View]:
+    with mirrored.database.reading(None) as connection:
+        yield View.open(connection, "utility/admin", START_US)
+
+
+def allowing(view: View, large_values: int) -> View:
+    return replace(view, allowance=Allowance(large_values * (len(LARGE) + 10)))
+
+
+def test_large_values_come_whole_while_the_allowance_lasts(view: View):
+    assert twins.get(allowing(view, 1), "bad").properties[-1].value == LARGE + "!"
+    assert twins.get(allowing(view, 2).at(BEFORE_DELETION), "bad").properties[-1].value == LARGE
+    notes = samples.page(allowing(view, 2), "bad", "note").items
+    assert [each.value for each in notes] == [LARGE, LARGE + "!"]
+    with refused(Code.ANSWER_TOO_LARGE):
+        twins.page(allowing(view, 0), columns=["note"])
+    with refused(Code.ANSWER_TOO_LARGE):
+        twins.get(allowing(view, 1).at(BEFORE_DELETION), "bad")
+    with refused(Code.ANSWER_TOO_LARGE):
+        samples.page(allowing(view, 1), "bad", "note")
+
+
+@pytest.mark.parametrize("allowed", [0, 1, 2])
+def test_a_history_goes_on_without_the_large_values_that_were_replaced(view: View, allowed: int):
+    newest, _ = history.of_twin(allowing(view, allowed), "bad").items
+    assert [each.old for each in newest.changes] == [LARGE] * allowed
+
+
+def test_the_overview_the_list_and_the_map_fetch_no_large_value(view: View):
+    assert not history.recent(view)[0].changes
+    assert list(twins.values_at(view, "note")) == ["a", "b"]
+    for brief in (view.briefly(), view.at(BEFORE_DELETION).briefly()):
+        listed = twins.page(brief, columns=["note"]).items
+        assert [len(each.values) for each in listed] == [1, 1, 0]
