@@ -148,22 +148,21 @@ class ChangeRows:
     def _result(self, update: Update, change: Change) -> ValueColumns:
         """Returns the value that a change left, as `twins.operations.lifecycle` computes it."""
         value: Any = change.value
+        model_id = (self._previous(update, "model") or ABSENT).json
+        model = self._find_model(str(value_of(model_id))) if model_id else None
         if change.kind is Action.INCREMENT:
             previous = self._previous(update, change.rule_path)
             current = None if previous is None else value_of(previous.json or "0")
+            if model and previous and previous.json:  # a migration may have made it a double
+                current = _conformed(model, change, current)
             if (
                 not isinstance(current, int | float)
                 or (value := numbers.add(current, value)) is None
             ):
                 return NO_VALUE
-        model_id = (self._previous(update, "model") or ABSENT).json
-        if model_id and (model := self._find_model(str(value_of(model_id)))):
-            try:
-                return columns(model.property_type(change.section, change.path).conform(value))
-            except LedgerError as error:  # the model is of blocks that a recovery cut off
-                if error.code is not Code.MODEL_VIOLATION:
-                    raise
-        elif type(value) is int:
+        if model:
+            return columns(_conformed(model, change, value))
+        if type(value) is int:
             stored = (self._previous(update, change.rule_path) or ABSENT).json
             if stored and type(value_of(stored)) is float:
                 return columns(numbers.double_if_equal(value))
@@ -191,3 +190,13 @@ class ChangeRows:
         row_key = (update.twin_id, key, update.version)
         self.rows[row_key] = (*row_key, removed, *value, *update.origin, copied_at_height)
         self._newest[update.twin_id, key] = Previous(value[3]) if removed or value[3] else None
+
+
+def _conformed(model: CompiledModel, change: Change, value: CanonicalValue) -> CanonicalValue:
+    """Returns a value as the changed property of this model stores it."""
+    try:
+        return model.property_type(change.section, change.path).conform(value)
+    except LedgerError as error:  # the model is of blocks that a recovery cut off
+        if error.code is not Code.MODEL_VIOLATION:
+            raise
+        return value

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from tests.unit.execution.chain import MemoryState
 from tests.unit.mirror.database.story import (
     METERS,
+    TANK,
     execute,
     opened,
     postgresql_in_the_long_suite,
@@ -17,11 +18,15 @@ from tests.unit.mirror.database.story import (
     story,
     without_writes,
 )
+from tests.unit.mirror.mirrored import Mirrored
+from tests.unit.twins.models.build import model, prop
+from twinledger.client import operations as op
 from twinledger.ledger.trees import state_tree
 from twinledger.ledger.trees.state_tree_page import make_leaf
 from twinledger.mirror.database import checking, findings, schema, subtrees
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.roots import tree_root
+from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 PUMP = "twin_id = 'pump'"
 TAMPERED = {
@@ -191,3 +196,13 @@ def test_the_root_of_sorted_leaves_is_that_of_the_ledgers_tree(beginnings, share
     leaves = [(path, make_leaf(path, bytes(32))) for path in paths]
     expected = state_tree.update_leaves(MemoryState(), None, 0, list(leaves)).root
     assert tree_root((path, leaf[:32]) for path, leaf in leaves) == expected
+
+
+def test_an_increment_of_an_int_that_a_migration_made_a_double_is_no_finding(tmp_path):
+    migration = MigrateTwin(twin_id="tank", model=TANK, properties=["reported/v"], value_bytes=9)
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(op.register_model(model(TANK, prop("v", "double"))))
+        mirrored.run(op.create_twin("tank", set={"v": 2**53}))
+        mirrored.run(Operation(migrate_twin=migration))
+        mirrored.run(op.update_twin("tank", increment={"v": 1}))  # a double rounds that away
+        assert check(mirrored.database).findings == ()
