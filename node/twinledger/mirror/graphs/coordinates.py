@@ -56,20 +56,22 @@ class Source:
 
 
 def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TWIN) -> list[Source]:
-    """Returns where twins keep their coordinates."""
+    """Returns where twins keep their coordinates, in the order of the quantities."""
     return list(islice(_sources(view, quantities, where), _SOURCES_MAX))
 
 
 def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Iterator[Source]:
-    numbers = {each.key.lower(): each.key for each in quantities if each.numeric}
-    for lowered, key in numbers.items():
-        parent, _, name = lowered.rpartition("/")
-        for pair in _PAIRS:
-            if name == pair[0] and (partner := numbers.get(f"{parent}/{pair[1]}")):
-                yield Source((key, partner), pair != _PLANE)
+    numbers = {each.key.lower(): each.key for each in reversed(quantities) if each.numeric}
     others = [each.key for each in quantities if not each.numeric]
     others.sort(key=lambda key: not any(word in key.lower() for word in _LIKELY))
-    for key in others[:_EXAMINED_MAX]:
+    del others[_EXAMINED_MAX:]
+    for key in (each.key for each in quantities):
+        if key not in others:
+            parent, _, name = key.lower().rpartition("/")
+            for pair in _PAIRS:
+                if name == pair[0] and (partner := numbers.get(f"{parent}/{pair[1]}")):
+                    yield Source((key, partner), pair != _PLANE)
+            continue
         for example in twins.values_at(view, key, where, limit=3).values():
             x, y, geographic = _unpacked(example.value)
             if _point(x, y, geographic):

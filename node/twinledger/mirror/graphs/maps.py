@@ -96,7 +96,7 @@ class Scale:
 def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     """Returns the map of the twins that match a filter, and of the twins between them."""
     where = replace(where, retired=bool(where.retired))
-    quantities, span = menus.quantities(view), menus.span(view)
+    quantities, span = menus.most_held(view), menus.span(view)
     every_source = coordinates.sources(view, quantities, where)
     sources, dots = _placed(view, where, every_source)
     ids = sorted(dots) or [twin.id for twin in twins.page(view, where, limit=DOTS_MAX).items]
@@ -113,6 +113,7 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     dots = {twin: dots[twin] for twin in ids} if dots else layout.radial(ids, links)
     earlier = [positions(view, sources, ids, time_us) for time_us in _moments(span)]
     used = {key for source in every_source for key in source.keys}
+    colours = [each for each in quantities if each.numeric and each.key not in used]
     return Map(
         dots,
         lines,
@@ -123,7 +124,7 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
         any(point != dots[twin] for each in earlier for twin, point in each.items()),
         max(0, total - len(dots) - len(lines)),
         cut,
-        tuple(each for each in quantities if each.numeric and each.key not in used),
+        tuple(sorted(colours, key=lambda each: each.key)),
         span,
     )
 

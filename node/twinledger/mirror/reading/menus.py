@@ -4,8 +4,10 @@ They describe the newest height. In a large ledger they are taken from the first
 model, by id: enough for a menu, and any other path or time can still be asked for by name.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from operator import attrgetter
 from typing import Any, Final
 
 from sqlalchemy import FromClause, Select, func, select
@@ -56,22 +58,31 @@ def twins_by_model(view: View) -> list[tuple[str, int]]:
 
 
 def quantities(view: View, where: Filter = EVERY_TWIN) -> tuple[Quantity, ...]:
-    """Returns the properties and series that such twins have, by key.
+    """Returns the properties and series that such twins have, by key."""
+    return tuple(sorted(most_held(view, where), key=attrgetter("key")))
 
-    A unit is given only if all models that name one agree.
+
+def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
+    """Returns the properties and series that such twins have, those of the most twins first.
+
+    Cut a menu in this order, or one twin with many early names would crowd out all others. A unit
+    is given only if all models that name one agree.
     """
-    models, by_key = Models(view), dict[str, list[Quantity]]()
+    models, by_key, holders = Models(view), dict[str, list[Quantity]](), Counter[str]()
     for model, ids in _examined(view, where, TWINS_EXAMINED):
         for table, key in _holders():
             held = select(key.label("key"), table.c.number).where(
                 table.c.twin_id.in_(ids), rights.reads(view, table.c.twin_id, key)
             )
             name, number = held.subquery().c
-            query = select(name, func.count(number)).group_by(name).order_by(name)
-            for each, numbers in view.rows(query.limit(QUANTITIES_MAX)):
+            query = select(name, func.count(number), func.count()).group_by(name)
+            query = query.order_by(func.count().desc(), name).limit(QUANTITIES_MAX)
+            for each, numbers, twins in view.rows(query):
+                holders[each] += twins
                 quantity = Quantity(each, numbers > 0, *models.words(model, each))
                 by_key.setdefault(each, []).append(quantity)
-    return tuple(_united(by_key[key]) for key in sorted(by_key)[:QUANTITIES_MAX])
+    keys = sorted(by_key, key=lambda key: (-holders[key], key))
+    return [_united(by_key[key]) for key in keys[:QUANTITIES_MAX]]
 
 
 def span(view: View, twin_id: str | None = None) -> Span | None:

@@ -29,7 +29,7 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.lookups import Moment, Rows, clamped
 from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
@@ -215,9 +215,8 @@ def _buckets(view: View, twin_id: str, piece: Piece, every_us: int) -> Iterator[
         bounds = {"start": first_us, "end": min(from_us + every_us, period.to_us)}
         count, least, greatest, total, first_us = execute(query, bounds).one()
         if count:
-            yield Bucket(
-                from_us, from_us + every_us, int(count), least, greatest, total, total / int(count)
-            )
+            ends = clamped(from_us), clamped(from_us + every_us)
+            yield Bucket(*ends, int(count), least, greatest, total, total / int(count))
 
 
 def _merged(first: Bucket | None, second: Bucket) -> Bucket:

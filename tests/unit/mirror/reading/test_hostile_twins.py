@@ -1,5 +1,6 @@
 """One twin cannot spoil the questions about all of them."""
 
+import math
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -10,12 +11,15 @@ from tests.unit.execution.chain import START_US
 from tests.unit.ledger.refusals import refused
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
-from twinledger.mirror.reading import history, samples, twins
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.graphs import answers, maps
+from twinledger.mirror.reading import history, menus, samples, twins
 from twinledger.mirror.reading.view import Allowance, View
 
 LARGE = "x" * 2_000
-BEFORE_DELETION = 2
+BEFORE_DELETION = 3
 
 
 @pytest.fixture(
@@ -24,8 +28,11 @@ BEFORE_DELETION = 2
 def mirrored(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
     with Mirrored(empty_database(request, request.param)) as mirrored:
         mirrored.run(*(op.create_twin(each, set={"x": 1, "y": 2, "note": "ok"}) for each in "ab"))
+        ends = (INT_MIN, INT_MAX - 1)
+        mirrored.run(*(op.update_twin("a", set={"far": 1}, observed_at=each) for each in ends))
+        large = {"note": LARGE, "old": LARGE}
         junk = {f"a{number}/{axis}": 0 for number in range(6) for axis in "xy"}
-        mirrored.run(op.create_twin("bad", set={"note": LARGE, "old": LARGE}, desired=junk))
+        mirrored.run(op.create_twin("bad", set=large | {"Y": 0}, desired=junk))
         mirrored.run(op.update_twin("bad", set={"note": LARGE + "!"}, delete=["old"]))
         yield mirrored
 
@@ -65,3 +72,17 @@ def test_the_overview_the_list_and_the_map_fetch_no_large_value(view: View):
     for brief in (view.briefly(), view.at(BEFORE_DELETION).briefly()):
         listed = twins.page(brief, columns=["note"]).items
         assert [len(each.values) for each in listed] == [1, 1, 0]
+
+
+def test_buckets_at_the_ends_of_time_fit_into_64_bits(view: View):
+    first, last = samples.chart(view, "a", "far", every_us=DAY_US).buckets
+    assert (first.from_us, last.to_us) == (INT_MIN, INT_MAX)
+
+
+def test_a_twin_with_many_early_names_crowds_no_other_off_the_menus_or_the_map(
+    view: View, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(answers, "SECONDS_MAX", math.inf)
+    assert {"a", "b"} <= maps.draw(view).dots.keys()
+    monkeypatch.setattr(menus, "QUANTITIES_MAX", 3)
+    assert [each.path for each in menus.quantities(view)] == ["note", "x", "y"]

@@ -39,10 +39,12 @@ class Menus(NamedTuple):
 
 def load_menus(view: View, model: str) -> Menus:
     """Returns the choices of a form, given the chosen model or an empty text."""
-    quantities = menus.quantities(view, filters.parse([("model", model)] if model else []))
-    ordered = sorted(quantities, key=lambda each: not is_series(each.key))
+    quantities = menus.most_held(view, filters.parse([("model", model)] if model else []))
+    ordered = sorted(
+        quantities[:_OPTIONS_MAX], key=lambda each: (not is_series(each.key), each.key)
+    )
     owners: list[str] = [member.name for member in consortium.current(view).members]
-    return Menus(menus.models_in_use(view), owners, ordered[:_OPTIONS_MAX])
+    return Menus(menus.models_in_use(view), owners, ordered)
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
