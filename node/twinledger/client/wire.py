@@ -19,7 +19,7 @@ from twinledger.ledger import values
 from twinledger.ledger.canonical import EPOCH, MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.v1 import value_pb2
+from twinledger.v1 import telemetry_pb2, value_pb2
 
 PropertyValue: TypeAlias = CanonicalValue
 """A value as reads return it."""
@@ -84,6 +84,11 @@ def from_message(message: value_pb2.Value) -> PropertyValue:
         LedgerError: BAD_VALUE, NOT_FINITE or VALUE_TOO_DEEP when it is not well-formed.
     """
     return values.from_wire(message, _READING)
+
+
+def batch_values(batch: telemetry_pb2.Batch) -> list[PropertyValue]:
+    """Returns a batch's values, from whichever field has them. Raises as `from_message` does."""
+    return [*batch.doubles, *batch.ints, *map(from_message, batch.values)]
 
 
 def _canonical(value: Any, depth_left: int) -> PropertyValue:

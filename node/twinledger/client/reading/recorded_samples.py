@@ -11,7 +11,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
-from twinledger.client.wire import PAGE_SIZE, PropertyValue, from_message
+from twinledger.client.wire import PAGE_SIZE, batch_values
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.range_totals import Totals
@@ -151,11 +151,7 @@ class _Reading:
         if self._missing[hour_us] < 0:  # at once, so that a node cannot fill the memory
             raise self._mismatch(hour_us)
         try:
-            values: list[PropertyValue] = [
-                *batch.doubles,
-                *batch.ints,
-                *map(from_message, batch.values),
-            ]
+            values = batch_values(batch)
             self._digests[hour_us] = chain_samples(self._digests[hour_us], times_us, values)
         except (LedgerError, ValueError, OverflowError) as error:  # no block holds such a batch
             raise self._mismatch(hour_us) from error

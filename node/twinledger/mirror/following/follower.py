@@ -1,8 +1,8 @@
 """The follower: keeps the database at the newest certified block of its node, whatever fails.
 
 There are two loops. The outer one keeps a client of the node and asks for its status. The inner one
-runs an `Intake` on that client again and again. So while the database is down, the mirror still
-reports on its node and fetches proofs, and while the node is down it serves what it has.
+runs a `BlockIntake` on that client again and again. So while the database is down, the mirror
+still reports on its node and fetches proofs, and while the node is down it serves what it has.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.following.intake import Intake
+from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.link import Link, Source
 from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.following.storing import Store
@@ -96,7 +96,7 @@ class Follower:
                 while True:
                     await self._use_node(lingering)
                     await self._pause()
-                    with suppress(LedgerError):  # `Intake` reports it when the node is back
+                    with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
                         await self._store.position()
                     if self._tracker.failures > 1:  # not for a node that merely restarts
                         await self._link.ask_others()
@@ -130,7 +130,9 @@ class Follower:
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
-                await Intake(ledger, self._link, self._store, self._tracker, self._folder).run()
+                await BlockIntake(
+                    ledger, self._link, self._store, self._tracker, self._folder
+                ).run()
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
                     raise  # the node may return with another certificate

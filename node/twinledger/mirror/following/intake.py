@@ -42,7 +42,7 @@ _UNAWAITED_CONFIRM_SECONDS: Final = 50.0
 _logger = logging.getLogger(__name__)
 
 
-class Intake:
+class BlockIntake:
     """Takes blocks from one client of the node."""
 
     def __init__(

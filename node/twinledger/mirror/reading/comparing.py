@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Row, func, select
 
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.wire import from_message
+from twinledger.client.wire import batch_values
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -258,7 +258,7 @@ def recorded(update: TwinUpdate) -> dict[str, list[tuple[int, CanonicalValue]]]:
     """Returns the times and values of an update's samples, by series."""
     samples: dict[str, list[tuple[int, CanonicalValue]]] = {}
     for batch in update.operation.record.batches:
-        column = [*batch.doubles, *batch.ints, *map(from_message, batch.values)]
+        column = batch_values(batch)
         samples.setdefault(batch.series, []).extend(zip(batch.times_us, column, strict=True))
     return samples
 

@@ -1,6 +1,5 @@
 """What a map shows."""
 
-import math
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,16 +10,11 @@ from tests.postgres import empty_database
 from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, hide
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.mirror.graphs import answers, maps
+from twinledger.mirror.graphs import maps
 from twinledger.mirror.reading import filters
 from twinledger.mirror.reading.answers import Quantity
 
 LATER_US = BUILT_US + 10**9
-
-
-@pytest.fixture(autouse=True)
-def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(answers, "SECONDS_MAX", math.inf)
 
 
 def create(mirrored: Mirrored, model: str, **twins: dict[str, Any]) -> None:

@@ -1,6 +1,5 @@
 """The questions about relationships, over real databases."""
 
-import math
 import random
 from collections.abc import Iterator
 from itertools import permutations
@@ -18,11 +17,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs import answers, questions
 from twinledger.mirror.graphs.answers import Cut, Graph, Part, Question, Scope
 from twinledger.mirror.reading.view import View
-
-
-@pytest.fixture(autouse=True)
-def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(answers, "SECONDS_MAX", math.inf)
 
 
 @pytest.fixture(scope="module", params=DATABASES)
