@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.reading.turns import Turns
@@ -42,6 +43,7 @@ class Mirror:
         self.follower = follower
         self.now_us = now_us
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
+        self._closed = False
         self._threads = Turns("questions", THREADS, THREADS - 1)
         # The node runs one read of an identity at a time, so following waits behind each proof.
         self.proofs = Turns("proofs", 2, 1)
@@ -76,6 +78,9 @@ class Mirror:
                 return question(view if at is None else view.at(at), *args, **kwargs)
 
         turn = await self._threads.take(identity)
+        if self._closed:  # a page may still be loading when the mirror stops
+            turn.close()
+            raise LedgerError(Code.STOPPING, "it is the mirror that stops")
         running = asyncio.get_running_loop().run_in_executor(self._pool, answer)
         # A thread cannot be cancelled, so it keeps its turn even if the asker has left.
         running.add_done_callback(partial(_end, turn))
@@ -83,6 +88,7 @@ class Mirror:
 
     def close(self) -> None:
         """Waits for the running questions. The database stays open."""
+        self._closed = True
         self._pool.shutdown()
 
 

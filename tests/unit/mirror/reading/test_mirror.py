@@ -87,3 +87,10 @@ def test_a_flood_of_one_identity_is_refused_and_leaves_a_thread_for_others(
 
     with closing(Mirror(mirrored.database, NO_FOLLOWER, lambda: START_US)) as mirror:
         asyncio.run(story(mirror))
+
+
+def test_a_question_to_a_stopped_mirror_is_refused_and_is_no_fault(mirrored: Mirrored):
+    mirror = Mirror(mirrored.database, NO_FOLLOWER)
+    mirror.close()
+    with refused(Code.STOPPING):
+        asyncio.run(mirror.ask(GUEST, twins.count))
