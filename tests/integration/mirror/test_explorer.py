@@ -37,6 +37,7 @@ PAGES = {
     "/twins/hostile?chart=reported/huge": MARKUP,
     "/map?q=hostile&twin=hostile&colour=reported/huge": MARKUP,
     "/graph?twin=hostile&question=parts": "It has 1 part",
+    "/search?q=charger": "Compare all 2 of the kind Charger",
     "/blocks": "Block 1",
     "/blocks/{hostile_height}": "admin of utility",
     "/transactions/{transaction_id}": "onerror=hit()",
@@ -118,7 +119,10 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     midnight_us = site.depot.yesterday_us + words.DAY_US
     pinned = f"?period=custom&from={site.depot.yesterday_us}&to={midnight_us}"
     day_ends_soon = words.now_us() > midnight_us + 23 * depot.HOUR_US
-    site.open(page, "/compare" + (pinned if day_ends_soon else ""))
+    site.open(page, "/compare" + pinned if day_ends_soon else "/")
+    if not day_ends_soon:
+        page.get_by_role("link", name="Which Charger had the most power?").click()
+        settle(page)
     answer = page.locator(".answer")
     expect(answer).to_contain_text("240 kWh")
     expect(answer).to_contain_text("charger-1 had the most power")
@@ -128,7 +132,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     assert "charger-2" in page.request.get(f"{site.mirror.url}{export}").text()
 
     dialog = page.get_by_role("dialog")
-    page.get_by_role("button", name="Verify who reported it").click()
+    page.get_by_role("button", name="Verify who reported the last").click()
     expect(dialog).to_contain_text("meter of utility signed the period's last reading: 11 kW")
     expect(dialog).not_to_contain_text("does not show who")
     expect(dialog).to_contain_text("Not proven: the unit kW")
@@ -138,6 +142,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     page.get_by_role("button", name="Verify the figure").click()
     expect(dialog.get_by_role("heading")).to_have_text("Proven")
     expect(dialog).to_contain_text("Not proven: who recorded the samples")
+    expect(dialog).to_contain_text("Not proven: its rank")
     with page.expect_download() as download:
         dialog.get_by_role("button", name="Save as file").click()
     download.value.save_as(tmp_path / download.value.suggested_filename)
@@ -154,6 +159,8 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,250")
     expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
+    expect(card(page, "History")).to_contain_text("admin of utility added a rule")
+    assert card(page, "Values").bounding_box()["y"] < card(page, "History").bounding_box()["y"]
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
 
@@ -186,6 +193,7 @@ def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
 def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page):
     site.open(page, "/")
     expect(card(page, "Members")).to_contain_text("maintenance")
+    expect(card(page, "Members")).to_contain_text("1 proposal to vote on")
     search = page.get_by_role("searchbox")
     search.fill("newcom")
     aside(submit, site.mirror.layout, op.create_twin("newcomer", model="Bicycle"))
@@ -263,7 +271,26 @@ def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_pa
             expect(page.get_by_role("alert")).to_contain_text("node is silent")
             page.get_by_role("button", name="Verify").click()
             expect(page.get_by_role("dialog")).to_contain_text("neither proven nor refuted")
+            expect(page.get_by_role("dialog")).to_contain_text("Try again when it is back")
             page.close()  # or it would log that its mirror is gone
+
+
+@pytest.mark.full
+def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
+    cars = [op.create_twin(name, set={"seats": 4}) for name in ("car-1", "car-2")]
+    parts = [op.create_twin("wheel"), op.relate("wheel", "isPartOf", "car-1")]
+    with devnet_aside(tmp_path / "D", 2) as net, MirrorRun(net.layout, tmp_path / "m") as mirror:
+        mirror.wait_for(aside(submit, net.layout, *cars, *parts).height)
+        texts = {}
+        for path in ("/", "/twins/wheel", "/compare"):
+            visit(page, mirror.url + path)
+            texts[path] = page.inner_text("main")
+        page.close()
+    assert re.search(r"3\s+twins\s+1\s+relationship", texts["/"])
+    assert "no model" not in texts["/"] + texts["/twins/wheel"]
+    assert texts["/twins/wheel"].count("It is part of") == 1
+    assert "car-1 had the highest mean seats" in texts["/compare"]
+    assert "So had car-2." in texts["/compare"]
 
 
 @contextmanager

@@ -91,6 +91,7 @@ def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
             "show": not bare,
             "scale": not bars,
             "splitNumber": 3,
+            "minInterval": int(bars),  # bars count things
             "splitLine": {"lineStyle": {"color": _LINE_COLOUR}},
             "axisLabel": {**labels, ":formatter": _NUMBER},
         },

@@ -161,7 +161,8 @@ def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim
         return Checked(proof, _compare_totals(proof, twin, to_us - from_us))
 
     subject = f"The {name} of {twin.id}, {words.period(from_us, to_us)}."
-    return Claim(subject, f"{twin.id}-{name}-totals", check, limits=_units([twin.unit]))
+    limits = (*_units([twin.unit]), "Its rank: each other twin's figure has its own Verify.")
+    return Claim(subject, f"{twin.id}-{name}-totals", check, limits=limits)
 
 
 def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
@@ -212,5 +213,5 @@ def of_reporter(visit: Visit, twin: RankedTwin) -> Claim:
         )
         return checked._replace(remark=remark)
 
-    subject, stem = f"Who reported the {name} of {twin.id}.", f"{twin.id}-{name}-reporter"
-    return Claim(subject, stem, check, limits=_units([twin.unit]))
+    subject = f"Who reported the period's last {name} of {twin.id}."
+    return Claim(subject, f"{twin.id}-{name}-reporter", check, limits=_units([twin.unit]))

@@ -23,6 +23,9 @@ STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf
 _PATIENCE_S: Final = 1.0
 """A page that takes longer is sent as far as it is, and says what it is still loading."""
 
+_LAG_MAX: Final = 20
+"""A mirror that is more blocks behind says so: its answers may lack much."""
+
 _logger = logging.getLogger(__name__)
 
 
@@ -178,13 +181,15 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
 
 
 def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
-    """Adds the warning that the mirror has stopped following, and returns what draws it anew."""
+    """Adds the warning that the mirror is held up or behind, and returns what draws it anew."""
     box = elements.line(classes="region")
 
     def draw() -> None:
         progress = visit.mirror.follower.progress
         with box.clear():
             if progress.error is None:
+                if warning := catching_up(progress):
+                    elements.alarm(warning, "Figures may be incomplete until it has them all.")
                 return
             silent = progress.node is None
             headline = "The mirror's node is silent." if silent else "The mirror is held up."
@@ -201,6 +206,13 @@ def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
     draw()
     visit.follow(redraw)
     return draw
+
+
+def catching_up(progress: Progress) -> str:
+    """Returns the warning that a mirror answers although it is behind, or an empty text."""
+    if progress.height is None or (progress.lag or 0) <= (_LAG_MAX if progress.caught_up else 0):
+        return ""
+    return f"The mirror is catching up: {words.count(progress.lag or 0, 'block')} to go."
 
 
 def _refusal(visit: Visit, error: LedgerError) -> None:

@@ -62,7 +62,10 @@ def _failure(claim: Claim, error: LedgerError) -> None:
         Tag("h2", text="Not checked")
         elements.line(claim.subject, "value")
         elements.line("No proof could be fetched, so this is neither proven nor refuted.")
-        elements.problem(error)
+        if error.code is Code.CONNECTION_LOST:  # its next step is for those who send transactions
+            elements.alarm("The mirror's node does not answer.", "Try again when it is back.")
+        else:
+            elements.problem(error)
 
 
 def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> None:

@@ -96,6 +96,11 @@ def model(model_id: str) -> str:
     return model_id or "no model"
 
 
+def kind(model_id: str, owner: str) -> str:
+    """Returns `Pump of utility`, or without a model `Twin of utility`."""
+    return f"{model(model_id or 'Twin')} of {owner}"
+
+
 def authors(identities: Sequence[str]) -> str:
     """Returns `gateway-29 of utility`, and of many authors the first few."""
     named = [" of ".join(reversed(each.split("/", 1))) for each in identities[:_NAMED_MAX]]

@@ -86,11 +86,22 @@ def overview(view: View, progress: Progress) -> Overview:
     return Overview(agreed.name, newest, _counts(view, agreed), tuple(alarms))
 
 
-def rates(view: View, *, every_us: int = 60_000_000, periods: int = 60) -> tuple[Rate, ...]:
-    """Returns the rates of the last periods up to now, the oldest first."""
+def last_active_us(view: View) -> int:
+    """Returns the time of the newest block, skipping empty ones if the reader may know of them."""
+    block = schema.blocks.c
+    query = select(block.time_us).where(block.height <= view.height, block.transactions > 0)
+    rows = view.rows(query.order_by(block.height.desc()).limit(1)) if view.visibility.whole else ()
+    return int(rows[0].time_us) if rows else chain.block(view, view.height).time_us
+
+
+def rates(
+    view: View, *, every_us: int = 60_000_000, periods: int = 60, until_us: int | None = None
+) -> tuple[Rate, ...]:
+    """Returns the rates of the last periods up to a time, by default now; the oldest first."""
     check_limit(periods, name="the number of periods")
     check_limit(every_us, 366 * DAY_US, "the length of a period")
-    first_us = (view.visibility.time_us // every_us - periods + 1) * every_us
+    until_us = view.visibility.time_us if until_us is None else until_us
+    first_us = (until_us // every_us - periods + 1) * every_us
     block = schema.blocks.c
     contents = (block.transactions, block.updates, block.samples)
     number, *parts = (

@@ -140,6 +140,14 @@ def test_proposals_identities_and_models_are_for_everybody(database: Database):
         assert overview.overview(view, Progress()).counts.open_proposals == 0
 
 
+def test_rates_can_end_when_something_last_happened(database: Database):
+    with viewed(database) as view:
+        until_us = overview.last_active_us(view)
+    with viewed(database, now_us=until_us + 86_400 * SECOND_US) as view:
+        (rate,) = overview.rates(view, periods=1, until_us=overview.last_active_us(view))
+    assert rate.transactions
+
+
 def test_only_those_who_read_all_learn_how_much_the_blocks_hold(database: Database):
     with viewed(database) as view:
         rates = overview.rates(view, every_us=4 * SECOND_US, periods=3)

@@ -1,5 +1,7 @@
 """Compares twins over a period: which had the most, who reported it, and the proof of both."""
 
+import math
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -8,12 +10,14 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.words import DAY_US, HOUR_US
-from twinledger.mirror.reading import filters, ranking
-from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
+from twinledger.mirror.reading import filters, menus, ranking
+from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, Span, is_series
 from twinledger.mirror.reading.ranking import Statistic
+from twinledger.mirror.reading.view import View
 
 _LISTED: Final = 20
 _CANDIDATES: Final = 100
+_INVITED_MODELS: Final = 6
 _AMOUNT: Final = "amount"
 _ORDERS: Final = {
     _AMOUNT: "Amount",
@@ -55,17 +59,46 @@ def _is_rate(quantity: Quantity) -> bool:
     return is_series(quantity.key) and units.amount_of(quantity.unit) is not None
 
 
-def _question(visit: Visit, quantities: list[Quantity]) -> _Question:
+def _usual_quantity(quantities: Sequence[Quantity]) -> Quantity:
+    return next(filter(_is_rate, quantities), quantities[0])
+
+
+def _bounds_us(period: str) -> tuple[int, int]:
+    (_, first, last), midnight_us = _PERIODS[period], words.now_us() // DAY_US * DAY_US
+    return midnight_us + first * DAY_US, midnight_us + last * DAY_US
+
+
+def usual_period(span: Span | None) -> str:
+    """Returns yesterday, unless all values of the ledger are newer or older."""
+    for period in ("yesterday", *_PERIODS):
+        from_us, to_us = _bounds_us(period)
+        if span and span.earliest_us < to_us and from_us <= span.latest_us:
+            return period
+    return "yesterday"
+
+
+def invitations(view: View) -> dict[str, str]:
+    """Returns a question for each of the most used models with a series, by its address."""
+    questions = {}
+    for kind in menus.models_in_use(view)[:_INVITED_MODELS]:
+        held = menus.quantities(view, filters.parse([("model", kind.model)])) if kind.model else ()
+        series = [each for each in held if each.numeric and is_series(each.key)]
+        if series and kind.twins > 1:
+            quantity = _usual_quantity(series)
+            lead = f"{'most' if _is_rate(quantity) else 'highest'} {words.key(quantity.key)}"
+            address = elements.address("/compare", {"model": kind.model, "of": quantity.key})
+            questions[address] = f"Which {words.model(kind.model)} had the {lead}?"
+    return questions
+
+
+def _question(visit: Visit, quantities: list[Quantity], period: str) -> _Question:
     """Reads the address. A choice that does not fit the others gives way to one that does."""
     chosen = (each for each in quantities if visit.parameter("of") in (each.key, each.path))
-    quantity = next(chosen, None) or next(filter(_is_rate, quantities), quantities[0])
+    quantity = next(chosen, None) or _usual_quantity(quantities)
     order = visit.parameter("by", _AMOUNT)
     if order not in _ORDERS or (order == _AMOUNT and not _is_rate(quantity)):
         order = Statistic.MEAN
-    period = visit.parameter("period", "yesterday")
-    _, first, last = _PERIODS.get(period, _PERIODS["yesterday"])
-    midnight_us = words.now_us() // DAY_US * DAY_US
-    from_us, to_us = midnight_us + first * DAY_US, midnight_us + last * DAY_US
+    from_us, to_us = _bounds_us(period if period in _PERIODS else "yesterday")
     if period not in _PERIODS:  # totals are proven for whole hours
         period, start_us, end_us = _CUSTOM, visit.time("from"), visit.time("to")
         from_us = from_us if start_us is None else start_us // HOUR_US * HOUR_US
@@ -85,9 +118,11 @@ async def show(visit: Visit) -> None:
         twins.model_and_owner(visit, choices)
     if not quantities:
         with elements.card():
-            elements.empty("These twins have no numbers to compare.", "Choose another kind.")
+            advice = "Choose another kind." if visit.parameter("model") else ""
+            elements.empty("There are no numbers to compare.", advice)
         return
-    question = _question(visit, quantities)
+    period = visit.parameter("period") or usual_period(await visit.ask(menus.span))
+    question = _question(visit, quantities, period)
     with form:
         _choices(visit, question, quantities)
     await Region(
@@ -134,7 +169,7 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
     if not ranked:
         with elements.card():
             advice = "Choose another period, or another kind of twin."
-            elements.empty(f"No {name} was reported for {question.dates}.", advice)
+            elements.empty(f"No value of {name} was reported for {question.dates}.", advice)
         return
     if question.order == _AMOUNT:
         ranked = sorted(ranked, key=lambda twin: -question.figure(twin)[0])[:_LISTED]
@@ -142,7 +177,7 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
         advice = "Their numbers are ranked as they are. Choose one kind of twin."
         elements.alarm(f"These twins give their {name} in different units.", advice)
     else:
-        _first(visit, question, ranked[0], answer.total)
+        _first(visit, question, ranked, answer.total)
     with elements.card():
         _table(visit, question, ranked)
     with elements.note(f"{len(ranked):,} of {words.count(answer.total, 'twin')}. "):
@@ -165,8 +200,11 @@ def _reporters(twin: RankedTwin) -> str:
     return words.authors(twin.reporters.authors) + others if twin.span else "authors unknown here"
 
 
-def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> None:
+def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: int) -> None:
     """Adds the answer in one sentence."""
+    twin, *others = ranked
+    best = question.figure(twin)[0]
+    tied = [each.id for each in others if math.isclose(question.figure(each)[0], best)]
     name, period = words.key(twin.key), (question.from_us, question.to_us)
     lead = {
         _AMOUNT: f"the most {name} in total",
@@ -182,13 +220,16 @@ def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> N
                 elements.text(f"Of {words.count(total, 'twin')}, ")
                 elements.twin_link(twin.id)
                 elements.text(f" had {lead}, {question.dates}.")
+                if tied:
+                    elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = words.count(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
         with elements.line(classes="beside"):
             if is_series(twin.key):
                 claim = claims.of_totals(visit, twin, *period)
                 verifying.button(visit, claim, "Verify the figure")
-            verifying.button(visit, claims.of_reporter(visit, twin), "Verify who reported it")
+            reporter = claims.of_reporter(visit, twin)
+            verifying.button(visit, reporter, "Verify who reported the last")
 
 
 def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
@@ -213,4 +254,5 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
                 cell().classes("quiet").write(words.value(*question.figure(twin, order)))
             with cell().classes("wraps"), elements.line():
                 elements.text(_reporters(twin))
-                verifying.button(visit, claims.of_reporter(visit, twin), classes="button slight")
+                reporter = claims.of_reporter(visit, twin)
+                verifying.button(visit, reporter, "Verify the last", classes="button slight")

@@ -267,7 +267,7 @@ class _TwinCard:
         with elements.line(classes="card-head"):
             with elements.line():
                 Tag("h2", "name", twin.id)
-                elements.note(f"{twin.model_label or words.model(twin.model)} of {twin.owner}")
+                elements.note(words.kind(twin.model_label or twin.model, twin.owner))
             elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
         if value is None:
             elements.note("It had no numbers at this time." if at else "It has no numbers.")

@@ -76,11 +76,11 @@ def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
         for n in member.nodes
     ):
         elements.badge("renew", "attention")
+    if away := any(_is_away(visit, node) for node in member.nodes):
+        elements.badge("away", "attention")
     if member.name in newest.certified_by:
         elements.badge("signed", "proven")
-    elif any(_is_away(visit, node) for node in member.nodes):
-        elements.badge("away", "attention")
-    else:  # a certificate is complete with a quorum, so this is no fault
+    elif not away:  # a certificate is complete with a quorum, so this is no fault
         elements.badge("not needed").set(title="Enough others had signed first")
 
 
@@ -226,9 +226,10 @@ def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
 def _plan(detail: ProposalDetail) -> None:
     with elements.card("Plan", "what changes if it passes" if detail.plan else ""):
         if detail.plan is None:
-            elements.line(
-                "It has taken effect." if detail.status == "passed" else "It cannot pass."
-            )
+            elements.facts(proposed_terms(detail.proposal.change))
+            with elements.line(classes="entry quiet"):
+                passed = detail.status == "passed"
+                elements.text("This took effect." if passed else "None of this took effect.")
             return
         before, after = _terms(detail.plan.before), _terms(detail.plan.after)
         changed = [name for name in before | after if before.get(name) != after.get(name)]
@@ -240,6 +241,26 @@ def _plan(detail: ProposalDetail) -> None:
                 cell().classes("quiet").write(name)
                 cell().write(before.get(name, "nobody"))
                 cell().classes("name").write(after.get(name, "nobody"))
+
+
+def proposed_terms(change: Change) -> dict[str, str]:
+    """Returns what a change asks for. The mirror does not keep the terms that it replaced."""
+    match change:
+        case AdmitMember(join_file):
+            member = JoinFile.parse(join_file).member
+            return {
+                "new member": member.name,
+                "its admins": phrases.listing(admin.name for admin in member.admins),
+                **{f"its node {node.node_id}": node.client_address for node in member.nodes},
+            }
+        case RemoveMember(name):
+            return {"member to remove": name}
+        case ChangeRules(rules, limits):
+            return {name.replace("_", " "): f"{each:,}" for name, each in (*rules, *limits)}
+        case ChangeProtocol(version, height):
+            return {"protocol version": str(version), "from block": f"{height:,}"}
+        case GrantNamespaces(namespaces, holder):
+            return {f"models under {each}": holder or "nobody" for each in namespaces}
 
 
 def _terms(agreed: Consortium) -> dict[str, str]:

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from twinledger.consortium.members import Consortium
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.charts import TimeChart
-from twinledger.mirror.explorer.pages import members, sentences
+from twinledger.mirror.explorer.pages import compare, members, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, history, menus, overview
@@ -38,8 +38,9 @@ class _Summary(NamedTuple):
 
 def _summary(view: View, progress: Progress) -> _Summary:
     figures, models = overview.overview(view, progress), menus.models_in_use(view)
+    kinds = sum(bool(each.model) for each in models)
     (today,) = overview.rates(view, every_us=words.DAY_US, periods=1)
-    return _Summary(figures, consortium.current(view), len(models), today.samples)
+    return _Summary(figures, consortium.current(view), kinds, today.samples)
 
 
 def _recent(view: View) -> list[sentences.Update]:
@@ -64,13 +65,14 @@ async def show(visit: Visit) -> None:
         frame.search_box()
     figures = Region("the numbers", reloaded, lambda each: _figures(visit, each))
     figures.draw(summary)
+    questions = Region("questions", lambda: visit.ask(compare.invitations), _questions, "")
     with elements.line(classes="columns level"):
-        rates = _Rates(visit, summary.overview.newest.time_us)
+        rates = _Rates(visit)
         with elements.card("Members", "who signed the newest block"):
             signers = Region("members", latest, lambda each: _members(visit, each), "")
     with elements.card("What happened last", "times in UTC"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
-    for reload in (signers.reload, rates.reload, recent.reload):
+    for reload in (signers.reload, questions.reload, rates.reload, recent.reload):
         await reload()
     for reload in (figures.keep_up, signers.keep_up, rates.reload, recent.keep_up):
         visit.follow(reload)
@@ -79,17 +81,13 @@ async def show(visit: Visit) -> None:
 def _figures(visit: Visit, summary: _Summary) -> None:
     counts, newest = summary.overview.counts, summary.overview.newest
     for alarm in summary.overview.alarms:
-        if alarm.kind != "mirror_waiting":  # the frame says that, on every page
+        if alarm.kind not in ("mirror_waiting", "mirror_behind"):  # the frame says those
             elements.alarm(alarm.text, alarm.advice)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
-            kinds = words.count(summary.models, "kind")
-            elements.figure(f"{counts.twins:,}", f"{words.noun(counts.twins, 'twin')} of {kinds}")
-        with elements.link("", "/compare", "card"):
-            today, detail = summary.readings_today, f" in {counts.series:,} series"
-            if today is not None and counts.samples:
-                detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
-            elements.figure(f"{counts.samples:,}", words.noun(counts.samples, "reading") + detail)
+            kinds = f" of {words.count(summary.models, 'kind')}" if summary.models else ""
+            elements.figure(f"{counts.twins:,}", words.noun(counts.twins, "twin") + kinds)
+        _second_figure(counts, summary.readings_today)
         with elements.link("", "/blocks", "card"):
             label = f"{words.noun(newest.height, 'block')}, the newest "
             with elements.figure(f"{newest.height:,}", label):
@@ -99,9 +97,34 @@ def _figures(visit: Visit, summary: _Summary) -> None:
             elements.figure(signed, "members signed the newest block")
 
 
+def _second_figure(counts: overview.Counts, today: int | None) -> None:
+    """Adds the number of readings or, in a ledger without series, of relationships."""
+    if not counts.samples:
+        links = counts.relationships
+        with elements.link("", "/graph", "card"):
+            elements.figure(f"{links:,}", words.noun(links, "relationship"))
+        return
+    detail = f" in {counts.series:,} series"
+    if today is not None:
+        detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
+    with elements.link("", "/compare", "card"):
+        elements.figure(f"{counts.samples:,}", words.noun(counts.samples, "reading") + detail)
+
+
+def _questions(invitations: dict[str, str]) -> None:
+    if invitations:
+        with elements.Tag("div", "chips kinds", role="group", aria_label="Questions"):
+            for address, question in invitations.items():
+                elements.link(question, address, "chip")
+
+
 def _members(visit: Visit, summary: _Summary) -> None:
     for member in summary.consortium.members:
         members.entry(visit, member, summary.overview.newest)
+    if waiting := summary.overview.counts.open_proposals:
+        with elements.line(classes="entry"):
+            title = f"{words.count(waiting, 'proposal')} to vote on"
+            elements.link(title, "/proposals", "attention")
 
 
 def _last(visit: Visit, entries: list[sentences.Update]) -> None:
@@ -114,15 +137,23 @@ def _last(visit: Visit, entries: list[sentences.Update]) -> None:
         sentences.update(visit, each, named=True)
 
 
-class _Rates:
-    """The card with the chart. It begins with the shortest scale on which something happened."""
+class _Activity(NamedTuple):
+    scale: _Scale
+    until_us: int
+    rates: tuple[overview.Rate, ...]
 
-    def __init__(self, visit: Visit, newest_us: int) -> None:
-        quiet_us = words.now_us() - newest_us
-        fitting = (
-            key for key, each in _SCALES.items() if 2 * quiet_us < each.every_us * each.periods
-        )
-        self._visit, self._scale = visit, next(fitting, "month")
+
+def _activity(view: View, scale: _Scale) -> _Activity:
+    until_us = overview.last_active_us(view)
+    rates = overview.rates(view, every_us=scale.every_us, periods=scale.periods, until_us=until_us)
+    return _Activity(scale, until_us, rates)
+
+
+class _Rates:
+    """The card with the chart, which ends when something last happened."""
+
+    def __init__(self, visit: Visit) -> None:
+        self._visit, self._scale = visit, "minutes"
         with elements.card(classes="rates"):
             with elements.line(classes="card-head"):
                 self._title = elements.Tag("h2")
@@ -136,17 +167,15 @@ class _Rates:
         self._scale = scale
         await self.reload()
 
-    async def _load(self) -> tuple[_Scale, tuple[overview.Rate, ...]]:
-        scale = _SCALES[self._scale]
-        rates = self._visit.ask(overview.rates, every_us=scale.every_us, periods=scale.periods)
-        return scale, await rates
+    async def _load(self) -> _Activity:
+        return await self._visit.ask(_activity, _SCALES[self._scale])
 
-    def _draw(self, answer: tuple[_Scale, tuple[overview.Rate, ...]]) -> None:
-        scale, rates = answer
+    def _draw(self, answer: _Activity) -> None:
+        scale, until_us, rates = answer
         title, figures = "Blocks", [each.blocks for each in rates]
         if any(each.samples for each in rates):
             title, figures = "Readings", [each.samples or 0 for each in rates]
         elif any(each.transactions for each in rates):
             title, figures = "Transactions", [each.transactions or 0 for each in rates]
-        self._title.write(f"{title} {scale.per}")
+        self._title.write(f"{title} {scale.per}, until {words.moment(until_us)}")
         self._chart.show(zip((each.from_us for each in rates), figures, strict=True))

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import consortium, filters, twins
+from twinledger.mirror.reading import consortium, filters, menus, twins
 from twinledger.mirror.reading.view import View
 
 _TWINS_MAX: Final = 12
@@ -20,7 +20,7 @@ class _Hit(NamedTuple):
 
 
 def _search(view: View, text: str) -> list[_Hit]:
-    hits = []
+    hits, named = [], {form for word in text.lower().split() for form in (word, word[:-1])}
     if (height := _HEIGHT.fullmatch(text)) and int(height[1].replace(",", "")) <= view.height:
         digits = int(height[1].replace(",", ""))
         hits.append(_Hit(f"Block {digits:,}", "block", f"/blocks/{digits}"))
@@ -31,9 +31,18 @@ def _search(view: View, text: str) -> list[_Hit]:
         for member in consortium.current(view).members
         if text.lower() in member.name.lower()
     ]
+    hits += [
+        _Hit(
+            f"Compare all {each.twins:,} of the kind {words.model(each.model)}",
+            "which had the most?",
+            elements.address("/compare", {"model": each.model}),
+        )
+        for each in menus.models_in_use(view)
+        if each.model and each.twins > 1 and words.model(each.model).lower() in named
+    ]
     page = twins.page(view, filters.parse_search(text), limit=_TWINS_MAX)
     hits += [
-        _Hit(each.id, f"{words.model(each.model)} of {each.owner}", f"/twins/{each.id}")
+        _Hit(each.id, words.kind(each.model, each.owner), f"/twins/{each.id}")
         for each in page.items
     ]
     if page.next:

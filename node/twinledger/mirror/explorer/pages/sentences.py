@@ -41,6 +41,10 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
     times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
     time_us = max(times_us, default=change.origin.effective_time_us)
     effects = list(_effects(entry, units))
+    credit = f" {'reported by' if times_us else 'by'} {authors}"
+    if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
+        sentence = shortened(entry.sentence, _SENTENCE_MAX)
+        effects, credit = [(f"{authors or 'Somebody'} {sentence}", "")], ""
     if len(effects) > _EFFECTS_MAX:
         effects[_EFFECTS_MAX:] = [(f"and {len(effects) - _EFFECTS_MAX:,} more", "")]
     with elements.line(classes="entry"):
@@ -49,20 +53,22 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
         with elements.line(classes="grows"):
             if named:
                 elements.twin_link(change.twin_id)
+                elements.text("" if credit else ":")
             for position, (before, value) in enumerate(effects):
                 elements.text(f"{', ' if position else ' '}{before}")
                 elements.text(value, "value")
             if named:
-                elements.text(f" {'reported by' if times_us else 'by'} {authors}", "quiet")
+                elements.text(credit, "quiet")
             else:
-                with elements.note(f"{authors}, "):
+                with elements.note(f"{authors}, " if credit else ""):
                     elements.block_link(change.origin.height).classes("subtle")
-        subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}, by {authors}."
-        verifying.button(visit, claims.of_update(visit, entry, subject, units.values()))
+        if authors:  # else the visitor may read neither the update nor its proof
+            subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
+            verifying.button(visit, claims.of_update(visit, entry, subject, units.values()))
 
 
 def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yields what an update did, each as plain words and the words to stress after them."""
+    """Yields what a usual update did, each as plain words and the words to stress after them."""
     operation = entry.update.operation
     match entry.update.kind:
         case "record" if operation.record.batches:
@@ -89,13 +95,12 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
                 else:
                     yield f"{name}{old} ", write(each.new, unit)
         case "create_twin":
-            yield "created as ", words.model(operation.create_twin.model)
+            model = operation.create_twin.model
+            yield ("created as ", words.model(model)) if model else ("created", "")
         case "relate" | "unrelate":
             link = getattr(operation, entry.update.kind)
             since = "now" if entry.update.kind == "relate" else "no longer"
             yield f"{since} {words.relationship(link.name)} ", link.target_id
-        case _:
-            yield shortened(entry.sentence, _SENTENCE_MAX), ""
 
 
 def more(visit: Visit, cursor: str | None, onwards: str, back: str, name: str = "after") -> None:

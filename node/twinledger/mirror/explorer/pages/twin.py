@@ -66,7 +66,7 @@ async def show(visit: Visit) -> None:
 def _heading(visit: Visit, twin: TwinDetail, certified: str) -> None:
     heading = frame.heading(twin.id, above=frame.section("Twins"))
     with heading.badges:
-        elements.badge(f"{words.model(twin.model)} of {twin.owner}").set(title=twin.model)
+        elements.badge(words.kind(twin.model, twin.owner)).set(title=twin.model)
         elements.badge(certified, "proven")
         if twin.retired:
             elements.badge("retired", "attention")
@@ -91,7 +91,7 @@ class _TwinPage:
                 with elements.card("History", "times in UTC") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
                 self._values = Region("its values", self._load_twin, self._draw_values)
-            if not charted:
+            if not is_series(self._main_key):  # its properties say what it is
                 history_card.move(wide)
             with narrow:
                 self._proof = Tag("section", "card proof region brief")

@@ -159,7 +159,7 @@ def dependents(around: Surroundings, at: str) -> None:
     if not (twin.incoming or twin.outgoing):
         return
     with elements.card("In the network"):
-        _traced("It is part of, or depends on", around.upstream, at, "nothing")
+        _traced("Upstream of it", around.upstream, at, "nothing")
         _traced("If it fails, these are cut off", around.impact, at, "none")
         with elements.line(classes="entry note"):
             elements.link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))

@@ -69,6 +69,8 @@ def kinds(visit: Visit, choices: Menus) -> None:
         visit.parameter("model"),
         dict(islice(_model_names(choices).items(), _CHIPS_MAX)),
     )
+    if not (models or chosen):
+        return
     with Tag("div", "chips kinds", role="group", aria_label="Kind"):
         for model, name in {"": "All kinds", **models, **_kept(chosen, models)}.items():
             link = elements.link(name, visit.address(model=model, after=None, sort=None), "chip")
