@@ -12,6 +12,9 @@ from twinledger.mirror.reading import consortium, history, menus, overview
 from twinledger.mirror.reading.view import View
 
 _RECENT: Final = 6
+_QUESTIONS: Final = 4
+_BARS_MIN: Final = 24
+"""The chart leaves out the silence before its first bar, but stays this wide."""
 
 
 class _Scale(NamedTuple):
@@ -114,7 +117,7 @@ def _second_figure(counts: overview.Counts, today: int | None) -> None:
 def _questions(invitations: dict[str, str]) -> None:
     if invitations:
         with elements.Tag("div", "chips kinds", role="group", aria_label="Questions"):
-            for address, question in invitations.items():
+            for address, question in list(invitations.items())[:_QUESTIONS]:
                 elements.link(question, address, "chip")
 
 
@@ -178,4 +181,6 @@ class _Rates:
         elif any(each.transactions for each in rates):
             title, figures = "Transactions", [each.transactions or 0 for each in rates]
         self._title.write(f"{title} {scale.per}, until {words.moment(until_us)}")
-        self._chart.show(zip((each.from_us for each in rates), figures, strict=True))
+        bars = list(zip((each.from_us for each in rates), figures, strict=True))
+        first = next((index for index, figure in enumerate(figures) if figure), 0)
+        self._chart.show(bars[min(first, len(bars) - _BARS_MIN) :])
