@@ -143,6 +143,8 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     expect(dialog.get_by_role("heading")).to_have_text("Proven")
     expect(dialog).to_contain_text("Not proven: who recorded the samples")
     expect(dialog).to_contain_text("Not proven: its rank")
+    dialog.get_by_role("button", name="Close").press("Tab")
+    expect(dialog.locator("summary")).to_be_focused()
     with page.expect_download() as download:
         dialog.get_by_role("button", name="Save as file").click()
     download.value.save_as(tmp_path / download.value.suggested_filename)

@@ -17,6 +17,15 @@ from twinledger.mirror.web.headers import file_name
 _SENTENCES_MAX: Final = 6
 _SENTENCE_MAX: Final = 1_000
 _LIMITS_STATED: Final = 2
+_KEEP_FOCUS: Final = """(event) => {
+    // Or Tab would go on through the page behind the dialog.
+    const stops = [...event.currentTarget.querySelectorAll("summary, button, pre")];
+    if (event.shiftKey) stops.reverse();
+    const shown = stops.filter((each) => each.offsetParent), at = shown.indexOf(event.target);
+    if (event.key !== "Tab" || (at >= 0 && at < shown.length - 1)) return;
+    event.preventDefault();
+    shown[0].focus();
+}"""
 
 
 def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "button") -> Tag:
@@ -31,6 +40,7 @@ async def _open(visit: Visit, claim: Claim) -> None:
         body = Tag("div", "proof", aria_live="polite")
         elements.button("", dialog.close, "close-dialog", aria_label="Close")
     dialog.props["aria-label"] = "Verification"
+    dialog.on("keydown", js_handler=_KEEP_FOCUS)
     dialog.open()
     await explain(visit, claim, body)
 
