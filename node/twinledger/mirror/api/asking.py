@@ -1,5 +1,6 @@
 """Runs a route's questions as its visitor, and declares the parameters that routes share."""
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Annotated, Any, Final, TypeVar
@@ -19,6 +20,13 @@ from twinledger.mirror.web.visitors import identity_of, mirror_of
 Answer = TypeVar("Answer")
 
 _TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
+_NOT_CONDITIONS: Final = frozenset(
+    {"at", "time", "from", "to", "every", "sort", "columns", "limit", "after", "format", "proof"}
+    | {"offset", "page", "order", "downstream", "upstream"}
+)
+"""Parameters of other routes and interfaces. As conditions they would silently match no twin."""
+_COARSE_TIME: Final = re.compile(r"[0-9]{10}|[0-9]{13}")
+"""Seconds or milliseconds of this century, which as microseconds lie in early 1970."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +68,36 @@ class Asking:
 async def _asking(request: Request) -> Asking:
     # A misspelt parameter must not be ignored: the answer would be to another question.
     for name, _ in _undeclared(request):
-        known = ", ".join(_declared(request.scope["route"].dependant)) or "none"
-        raise LedgerError(Code.BAD_REQUEST, f"no parameter {excerpt(name)} here; there is {known}")
+        raise LedgerError(Code.BAD_REQUEST, _unknown(request, name))
+    _check_times(request)
     return Asking(request)
 
 
 async def _filtering(request: Request) -> Asking:
-    return Asking(request, filters.parse(_undeclared(request)))
+    pairs = _undeclared(request)
+    for name, _ in pairs:
+        if name in _NOT_CONDITIONS:
+            detail = f"{_unknown(request, name)}; write {name}.eq to test a value of that name"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+    _check_times(request)
+    return Asking(request, filters.parse(pairs))
+
+
+def _unknown(request: Request, name: str) -> str:
+    known = ", ".join(_declared(request.scope["route"].dependant)) or "none"
+    return f"no parameter {excerpt(name)} here; there is {known}"
+
+
+def _check_times(request: Request) -> None:
+    """Refuses times that are valid, but would give an empty answer to another question."""
+    parameters = request.query_params
+    for name in ("from", "to", "time"):
+        if _COARSE_TIME.fullmatch(text := parameters.get(name, "")):
+            detail = f"{name}: {text} lies in 1970; in microseconds write {text.ljust(16, '0')}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+    from_us, to_us = (time_of(name, parameters.get(name)) for name in ("from", "to"))
+    if from_us is not None and to_us is not None and from_us > to_us:
+        raise LedgerError(Code.BAD_REQUEST, "from is later than to")
 
 
 def _undeclared(request: Request) -> list[tuple[str, str]]:

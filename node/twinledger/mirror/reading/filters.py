@@ -50,6 +50,8 @@ class Operator(StrEnum):
     EXISTS = "exists"
 
 
+_FOREIGN_OPERATORS: Final = ("ge", "le", "neq", "like")
+"""Spellings of other interfaces, which would otherwise be read as the end of a path."""
 _SIGNS: Final = {"=": "", "!=": ".ne", ">": ".gt", ">=": ".gte", "<": ".lt", "<=": ".lte"} | {
     "~": ".contains"
 }
@@ -157,6 +159,9 @@ def _with_field(before: Filter, name: str, text: str) -> Filter:
 
 def _condition(name: str, text: str) -> Condition:
     path, dot, ending = name.rpartition(".")
+    if dot and ending in _FOREIGN_OPERATORS:
+        reason = f"the operators are {', '.join(Operator)}; add .eq if this is a whole path"
+        raise _refusal(name, reason)
     if not dot or ending not in set(Operator):
         path, ending = name, Operator.EQ
     if path in _FIELDS:

@@ -10,6 +10,7 @@ from sqlalchemy import Double, Select, case, cast, func, literal, select, union_
 from twinledger.mirror.reading import samples
 from twinledger.mirror.reading.answers import RankedTwin, Ranking
 from twinledger.mirror.reading.filters import EVERY_TWIN, Condition, Filter, Operator, keys_of
+from twinledger.mirror.reading.menus import refuse_short_model_name
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.fetching import Models
@@ -65,6 +66,8 @@ def rank(
         .order_by(figure if ascending else figure.desc(), twin_id)
         .limit(limit)
     )
+    if not rows:
+        refuse_short_model_name(view, where)
     models = Models(view)
     ranked = tuple(_ranked(view, models, period, row) for row in rows)
     return Ranking(ranked, rows[0][-1] if rows else 0, view.height)

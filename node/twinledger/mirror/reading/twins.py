@@ -13,6 +13,7 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.menus import refuse_short_model_name
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -57,6 +58,8 @@ def page(
     start = sorting.Position(*paging.position) if paging.position else None
     positions = sorting.following(paging.view, where, sort, start, limit + 1)
     listed, last = split(positions, limit, tuple)
+    if not listed and after is None:
+        refuse_short_model_name(view, where)
     return paging.page([*_listed(paging.view, [each.twin_id for each in listed], keys)], last)
 
 

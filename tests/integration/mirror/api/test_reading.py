@@ -67,6 +67,19 @@ def test_samples_come_raw_in_buckets_and_as_a_ranking(rig: Rig):
     assert best["reporters"]["authors"] == ["utility/admin"]
 
 
+def test_a_slip_that_would_match_nothing_is_refused_with_its_remedy(rig: Rig):
+    rig.write(op.create_twin("r-book", set={"page": 2}))
+    for query, remedy in {
+        "/twins?time=2025-01-01": "no parameter 'time'",
+        "/twins?page=2": "page.eq",
+        "/ranking/flow?from=now&to=now-1h": "from is later than to",
+        "/twins/r-book/samples/page?from=1735689600000": "write 1735689600000000",
+        "/twins/r-book?time=1735689600": "write 1735689600000000",
+    }.items():
+        assert remedy in rig.request(query).json()["message"]
+    assert ids(rig.get("/twins?page.eq=2")) == ["r-book"]
+
+
 def test_every_route_answers_with_the_rights_of_the_login(rig: Rig):
     guest = rig.admit("r-guest")
     written = rig.write(

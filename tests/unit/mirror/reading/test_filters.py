@@ -59,6 +59,7 @@ def test_a_bare_path_means_a_property_or_else_a_series_and_a_section_means_only_
         [("retired", "yes")],
         [("flow.exists", "1")],
         [("flow.gt", "true")],
+        [("flow.ge", "5")],
         [("flow", "NaN")],
         [("flow", "1e999")],
         [("flow", "9" * 30)],

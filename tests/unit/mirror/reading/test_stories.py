@@ -76,6 +76,17 @@ def test_a_migration_changes_a_type_from_its_height_on_and_is_no_new_reading(dat
     assert [each.value for each in volumes] == [9]
 
 
+def test_a_models_name_in_place_of_its_id_is_answered_with_the_id(database: Database):
+    short = parse_search("model=tank")
+    with viewed(database) as view:
+        with pytest.raises(LedgerError, match=TANK):
+            twins.page(view, short)
+        with pytest.raises(LedgerError, match=TANK):
+            ranking.rank(view, "volume", short)
+        for search in ("model=Valve", f"model={TANK} volume>99"):
+            assert not twins.page(view, parse_search(search)).items
+
+
 def test_a_history_has_sentences_and_the_results_of_increments(database: Database):
     with viewed(database) as view:
         newest = history.of_twin(view, "pump", limit=1).items[0]
