@@ -61,6 +61,7 @@ def add(name: str, identity: str, generate: bool, replace: bool, path: Path, as_
     It asks for a password of at least 12 characters, or without a terminal takes the first line of
     standard input. The identity's key is not needed, and the login cannot sign anything.
     """
+    logins.check_new(path, name, identity, replace=replace)
     password = logins.generate_password() if generate else _given_password(name)
     logins.add(path, name, identity, password, replace=replace)
     fields = {"name": name, "identity": identity, "file": str(path)}
@@ -92,7 +93,7 @@ def remove(name: str, path: Path, as_json: bool) -> None:
 
 def _given_password(name: str) -> str:
     if sys.stdin.isatty():
-        prompt = f"Password for {name}"
+        prompt = f"Password for {name} (at least {logins.PASSWORD_LENGTH_MIN} characters)"
         return str(click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True))
     try:
         return sys.stdin.buffer.readline(8 * logins.PASSWORD_LENGTH_MAX).decode().rstrip("\r\n")

@@ -18,8 +18,9 @@ from twinledger.ledger.catalogue.entry import (
 MIRROR: dict[Code, Entry] = {
     # The database.
     Code.DATABASE_UNAVAILABLE: Entry(
-        "The mirror's database does not answer",
-        "Start the database, or correct its address. The mirror continues by itself.",
+        "The mirror cannot open its database",
+        "If the database is down, start it: the mirror continues by itself. If the address or "
+        "password is wrong, correct it and restart the mirror.",
         DOWN,
         waiting_helps=True,
     ),
@@ -86,8 +87,9 @@ MIRROR: dict[Code, Entry] = {
     ),
     # Following the node.
     Code.MIRROR_NOT_READY: Entry(
-        "The mirror is still copying the ledger from its node",
-        "Try again in a moment.",
+        "The mirror has not finished copying the ledger from its node",
+        "Try again in a moment. If this lasts, the mirror's status and log say what holds it up "
+        "(docs/operations/mirror.md).",
         DOWN,
         waiting_helps=True,
     ),
@@ -149,7 +151,7 @@ MIRROR: dict[Code, Entry] = {
     Code.MIRROR_EXPOSED: Entry(
         "A mirror that others can reach needs TLS and logins",
         "Give it a certificate and add a login (docs/operations/mirror-logins.md), or let it"
-        " listen on 127.0.0.1.",
+        " listen on 127.0.0.1 without --require-login.",
         STATE,
     ),
     Code.TLS_UNUSABLE: Entry(

@@ -194,7 +194,8 @@ NODE: dict[Code, Entry] = {
     ),
     Code.ADDRESS_IN_USE: Entry(
         "Another process listens on the address",
-        "Stop it, or choose another address in the configuration.",
+        "Stop it, or choose another address: for a node in its configuration, for a mirror with "
+        "--listen.",
         STATE,
     ),
     Code.INTERNAL: Entry(

@@ -109,10 +109,16 @@ async def _invalid(_request: HTTPConnection, error: RequestValidationError) -> R
     return error_response(LedgerError(Code.BAD_REQUEST, "; ".join(problems)))
 
 
-async def _not_routed(_request: HTTPConnection, error: HTTPException) -> Response:
+async def _not_routed(request: HTTPConnection, error: HTTPException) -> Response:
     if isinstance(error.__cause__, LedgerError):  # FastAPI wraps what reading a body raises
         return error_response(error.__cause__)
     if error.status_code == HTTPStatus.NOT_FOUND:
         return error_response(LedgerError(Code.URL_NOT_FOUND))
-    body = body_of(LedgerError(Code.BAD_REQUEST, error.detail))
+    detail = error.detail
+    if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
+        detail = (
+            f"this address takes no {request.scope['method']}; to change anything, post a signed"
+            " transaction (docs/rest.md)"
+        )
+    body = body_of(LedgerError(Code.BAD_REQUEST, detail))
     return JSONResponse(body, error.status_code, error.headers)

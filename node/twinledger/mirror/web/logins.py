@@ -66,15 +66,23 @@ def generate_password() -> str:
     return secrets.token_hex(16)
 
 
+def check_new(path: Path, name: str, identity: str, *, replace: bool) -> None:
+    """Raises the errors of `add` that can be known before somebody types a password."""
+    if not _NAME.fullmatch(name):
+        detail = f"a login's name has 1 to 64 letters, digits and . _ @ -, unlike {excerpt(name)}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    names.identity(identity)
+    if name in read(path) and not replace:
+        raise LedgerError(Code.LOGIN_EXISTS, name)
+
+
 def add(path: Path, name: str, identity: str, password: str, *, replace: bool = False) -> Login:
     """Adds a login, and makes the file if there is none.
 
     Raises:
         LedgerError: BAD_REQUEST, BAD_IDENTITY, LOGIN_EXISTS or CONFIG_INVALID.
     """
-    if not _NAME.fullmatch(name):
-        detail = f"a login's name has 1 to 64 letters, digits and . _ @ -, unlike {excerpt(name)}"
-        raise LedgerError(Code.BAD_REQUEST, detail)
+    check_new(path, name, identity, replace=replace)
     if not PASSWORD_LENGTH_MIN <= len(password) <= PASSWORD_LENGTH_MAX:
         detail = f"a password has {PASSWORD_LENGTH_MIN} to {PASSWORD_LENGTH_MAX} characters"
         raise LedgerError(Code.BAD_REQUEST, detail)

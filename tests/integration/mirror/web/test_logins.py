@@ -416,6 +416,15 @@ def test_a_password_is_taken_from_standard_input_and_not_printed(served):
     assert served.get(WHO, auth=("ana", PASSWORD)).json() == "maker/admin"
 
 
+def test_a_login_that_cannot_be_added_is_refused_before_a_password_is_asked_for(tmp_path):
+    answer("mirror", "login", "add", "ana", "maker/admin", "--generate", "--dir", tmp_path)
+    for name, identity, code in (
+        ("ana", "maker/admin", "LOGIN_EXISTS"),
+        ("bo", "x", "BAD_IDENTITY"),
+    ):
+        assert refusal("mirror", "login", "add", name, identity, "--dir", tmp_path) == code
+
+
 def test_a_login_for_an_identity_that_the_ledger_lacks_gets_nothing(served):
     logins.add(served.logins, "typo", "utility/admn", PASSWORD)
     assert served.get("/metrics", auth=("typo", PASSWORD)).json()["code"] == "IDENTITY_NOT_FOUND"

@@ -108,6 +108,7 @@ def test_answers_cannot_be_framed_sniffed_stored_or_shared(served):
 def test_the_errors_of_the_framework_have_the_form_of_all_others(served):
     assert refusal(served.get("/api/none")) == (404, "URL_NOT_FOUND")
     assert refusal(served.request("DELETE", WHO)) == (405, "BAD_REQUEST")
+    assert "signed transaction" in served.request("PATCH", WHO).json()["message"]
     invalid = served.get(WHO + "?number=x")
     assert refusal(invalid) == (400, "BAD_REQUEST")
     assert "number: " in invalid.json()["message"]
