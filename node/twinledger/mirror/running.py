@@ -12,7 +12,7 @@ from fastapi import FastAPI
 from fastapi.responses import PlainTextResponse
 
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import LedgerError
 from twinledger.mirror import explorer, tiles
 from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
@@ -36,8 +36,7 @@ def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
 
     @app.get("/readyz", include_in_schema=False)
     async def ready() -> PlainTextResponse:
-        if not mirror.follower.progress.caught_up:
-            raise LedgerError(Code.MIRROR_NOT_READY)
+        await mirror.require_ready()
         return PlainTextResponse("ok\n")
 
     app.include_router(routes.router)

@@ -86,6 +86,12 @@ class Mirror:
         running.add_done_callback(partial(_end, turn))
         return await asyncio.shield(running)
 
+    async def require_ready(self) -> None:
+        """Raises unless the mirror has caught up with its node, and a question is answered now."""
+        if not self.follower.progress.caught_up:
+            raise LedgerError(Code.MIRROR_NOT_READY)
+        await self.ask(self.follower.identity, lambda _view: None)
+
     def close(self) -> None:
         """Waits for the running questions. The database stays open."""
         self._closed = True

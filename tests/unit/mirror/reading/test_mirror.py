@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import closing
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -14,6 +15,8 @@ from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import turns, twins
 from twinledger.mirror.reading.mirror import THREADS, Mirror
 from twinledger.mirror.reading.view import View
@@ -50,6 +53,20 @@ def test_an_identity_is_checked_in_the_newest_state_also_for_an_earlier_height(m
     mirrored.writer.forget_state()
     with refused(Code.MIRROR_NOT_READY):
         ask(mirrored, "utility/admin")
+
+
+def test_a_mirror_that_has_caught_up_is_not_ready_while_its_database_is_down(mirrored: Mirrored):
+    def require_ready(database: Database, caught_up: bool) -> None:
+        follower = SimpleNamespace(identity="utility/admin", progress=Progress(caught_up=caught_up))
+        with closing(Mirror(database, cast("Any", follower))) as mirror:
+            asyncio.run(mirror.require_ready())
+
+    require_ready(mirrored.database, caught_up=True)
+    with refused(Code.MIRROR_NOT_READY):
+        require_ready(mirrored.database, caught_up=False)
+    down = Database.open("postgresql://127.0.0.1:1/ledger")
+    with closing(down), refused(Code.DATABASE_UNAVAILABLE):
+        require_ready(down, caught_up=True)
 
 
 def test_a_grant_ends_by_the_clock_although_no_block_is_made(mirrored: Mirrored):
