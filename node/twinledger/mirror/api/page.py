@@ -102,13 +102,7 @@ def _components(components: Mapping[str, Any]) -> Iterator[str]:
             _row(field, _type(each), each.get("description", ""))
             for field, each in schema.get("properties", {}).items()
         ]
-        if "anyOf" in schema:
-            fields += [
-                _row(kind["properties"]["operation"]["const"], _type(kind), "")
-                for kind in schema["anyOf"]
-                if "allOf" in kind
-            ]
-        if "enum" in schema:
+        if "enum" in schema or "anyOf" in schema:
             fields.append(f"<p>{_type(schema)}</p>")
         for example in schema.get("examples", ()):
             text = escape(json.dumps(example, indent=2))
@@ -133,6 +127,8 @@ def _type(schema: Schema) -> str:
         return f'<a href="#{name}">{name}</a>'
     if alternatives := schema.get("anyOf") or schema.get("allOf"):
         return " or ".join(map(_type, alternatives))
+    if "const" in schema:
+        return escape(schema["const"])
     if "enum" in schema:
         return escape(" | ".join(schema["enum"]))
     return _container(schema) or str(schema.get("type", "anything"))

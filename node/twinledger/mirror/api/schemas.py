@@ -179,11 +179,17 @@ def _field(field: Any) -> Schema:
 
 
 def _operation(descriptor: Any) -> Schema:
+    # Each kind is flat: a generated client that met an allOf took every operation for the first.
     def kind(name: Schema, fields: Schema) -> Schema:
-        return {**fields, "properties": {"operation": name}, "required": ["operation"]}
+        properties = {"operation": name} | fields
+        return {"type": "object", "properties": properties, "required": ["operation"]}
+
+    def named_kind(name: str, message: Any) -> Schema:
+        fields = _message_fields(message)["properties"]
+        return _named(f"operation.{name}", message, lambda _: kind({"const": name}, fields))
 
     kinds = [
-        kind({"const": name}, {"allOf": [_message(field.message_type)]})
+        named_kind(name, field.message_type)
         for name, field in json_form.message_fields(descriptor).items()
     ]
     return {

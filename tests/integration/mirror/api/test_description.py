@@ -101,6 +101,13 @@ def test_every_route_and_parameter_is_explained():
             assert all(each["description"] for each in operation.get("parameters", ()))
 
 
+def test_each_kind_of_operation_is_one_flat_schema_that_a_generated_client_tells_apart():
+    schemas = routes.document()["components"]["schemas"]
+    assert {"$ref": "#/components/schemas/operation.record"} in schemas["Operation"]["anyOf"]
+    fields = schemas["operation.record"]["properties"]
+    assert (fields["operation"], fields["twin"]) == ({"const": "record"}, {"type": "string"})
+
+
 def test_the_page_for_people_has_every_route_and_needs_nothing_from_elsewhere(rig: Rig):
     html = rig.request("/").text
     assert all(path in html for path in routes.document()["paths"])
