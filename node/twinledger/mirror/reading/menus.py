@@ -105,19 +105,28 @@ def span(view: View, twin_id: str | None = None) -> Span | None:
     """Returns the span of effective times of one twin's parts, or of all twins'; None without any.
 
     Absurd times are left out: those before 1981, those more than a day after the newest block, and
-    up to two that lie more than a year before all others.
+    up to two that lie more than a year before all others, or the early times of up to two twins.
     """
     groups: list[Select[Any] | list[str]]
     if twin_id is None:
         groups = [ids for _, ids in _examined(view, EVERY_TWIN, TWINS_TIMED)]
     else:
         groups = [[view.twin(twin_id).twin_id]]
-    times = sorted({time_us for ids in groups for time_us in _outer_times(view, ids)})
+    pairs = sorted({pair for ids in groups for pair in _outer_times(view, ids)})
+    if not pairs:
+        return None
+    times = sorted({time_us for time_us, _ in pairs})
+    beginnings = sorted({twin: time_us for time_us, twin in reversed(pairs)}.values())
+    return Span(max(_after_strays(each, times[-1]) for each in (times, beginnings)), times[-1])
+
+
+def _after_strays(times: Sequence[int], latest_us: int) -> int:
+    """Returns the first of some ascending times, or the next if those before are far too early."""
     first = 0
     for index in range(1, min(_STRAY_TIMES_MAX, len(times) - 2) + 1):
-        if times[index] - times[index - 1] > max(_STRAY_GAP_US, 10 * (times[-1] - times[index])):
+        if times[index] - times[index - 1] > max(_STRAY_GAP_US, 10 * (latest_us - times[index])):
             first = index
-    return Span(times[first], times[-1]) if times else None
+    return times[first]
 
 
 def _examined(view: View, where: Filter, twins: int) -> Iterator[tuple[str, Select[Any]]]:
@@ -146,8 +155,8 @@ def _united(quantities: Sequence[Quantity]) -> Quantity:
     return Quantity(quantities[0].key, numeric, units.pop() if len(units) == 1 else "", label)
 
 
-def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[int]:
-    """Yields the first three and the last plausible time of each readable part of some twins."""
+def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int, str]]:
+    """Yields the first three and the last plausible time of each readable part, with its twin."""
     latest_us = chain.block(view, view.height).time_us + DAY_US
     links, changes, samples = (
         alias(table, "outer_times")
@@ -164,7 +173,7 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[int]:
         times = times.where(time_us.between(_EARLIEST_US, latest_us)).limit(1).correlate_except(log)
         ends = [times.order_by(time_us).offset(skipped) for skipped in range(_STRAY_TIMES_MAX + 1)]
         ends.append(times.order_by(time_us.desc()))
-        query = select(*(end.scalar_subquery() for end in ends))
+        query = select(twin_id, *(end.scalar_subquery() for end in ends))
         query = query.where(twin_id.in_(ids), rights.reads(view, twin_id, key))
-        for row in view.rows(query.distinct()):
-            yield from (each for each in row if each is not None)
+        for twin, *row in view.rows(query.distinct()):
+            yield from ((each, twin) for each in row if each is not None)

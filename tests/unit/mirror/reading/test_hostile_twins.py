@@ -16,6 +16,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.graphs import answers, maps
 from twinledger.mirror.reading import history, menus, samples, twins
+from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.view import Allowance, View
 
 LARGE = "x" * 2_000
@@ -86,3 +87,14 @@ def test_a_twin_with_many_early_names_crowds_no_other_off_the_menus_or_the_map(
     assert {"a", "b"} <= maps.draw(view).dots.keys()
     monkeypatch.setattr(menus, "QUANTITIES_MAX", 3)
     assert [each.path for each in menus.quantities(view)] == ["note", "x", "y"]
+
+
+def test_one_twin_with_many_early_times_does_not_stretch_the_slider_of_all(tmp_path):
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(*(op.create_twin(each, set={"x": 1}) for each in "abc"))
+        early = [START_US - days * DAY_US for days in (16_000, 15_000, 14_000)]
+        mirrored.run(*(op.update_twin("c", set={"x": 2}, observed_at=each) for each in early))
+        with mirrored.database.reading(None) as connection:
+            view = View.open(connection, "utility/admin", START_US)
+            assert menus.span(view) == Span(START_US, START_US)
+            assert menus.span(view, "c") == Span(early[0], START_US)
