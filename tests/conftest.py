@@ -9,8 +9,6 @@ from typing import TypeVar
 import pytest
 from hypothesis import settings
 
-from tests.postgres import database_url, postgres  # noqa: F401 - fixtures
-
 Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 SEED_LINE = "simulated seed"

@@ -150,6 +150,9 @@ UNPROVEN: dict[str, str] = {
     "OperatorService.Drain": "what the node itself did",
     "OperatorService.ShutOut": "what the node itself did",
     "OperatorService.Backup": "a copy for the node's own operator, which its restore checks",
+    "MirrorService.StreamCertifiedBlocks": "a mirror checks them: mirror/test_lied_to.py",
+    "MirrorService.StreamState": "a mirror compares its root with a certified one",
+    "MirrorService.ConfirmArchived": "whether the node itself waits for this mirror",
 }
 """For each call, why its answer is not ledger data, or not data that a client accepts."""
 

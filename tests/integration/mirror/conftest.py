@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.integration.mirror.mirror_run import MirrorRun, devnet_in
+from tests.postgres import database_url, postgres  # noqa: F401 - fixtures
 
 
 @pytest.fixture(scope="session")

@@ -2,6 +2,7 @@
 
 import json
 import re
+import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -25,7 +26,11 @@ def socket_of(
     served: Served, headers: dict[str, str], query: str = ""
 ) -> Iterator[ClientConnection]:
     url = f"{served.url.replace('http', 'ws', 1)}{SOCKET}&transport=websocket{query}"
-    options: dict[str, Any] = {"proxy": None, "open_timeout": DEADLINE_S, "ssl": served.tls()}
+    if tls := served.tls():
+        # This client reads and writes in two threads. If one handles a ticket of TLS 1.3 while the
+        # other sends, OpenSSL can lose the request.
+        tls.maximum_version = ssl.TLSVersion.TLSv1_2
+    options: dict[str, Any] = {"proxy": None, "open_timeout": DEADLINE_S, "ssl": tls}
     with connect(url, additional_headers=headers, **options) as websocket:
         read_until(websocket, "0")
         websocket.send("40")
