@@ -81,7 +81,7 @@ def site(tmp_path_factory) -> Iterator[Site]:
             yield Site(mirror, filled)
     assert not list((folder / "cwd").iterdir())
     errors = [line for line in mirror.logged() if line["level"] == "error"]
-    assert {line["logger"] for line in errors} <= {"mirror.reading.comparing"}, errors
+    assert {line["logger"] for line in errors} <= {"mirror.proofs.comparing"}, errors
 
 
 def _height(mirror: MirrorRun) -> int:

@@ -164,7 +164,7 @@ def sign_line(lines: Iterable[bytes], connection: Connection) -> SignedTransacti
     return sign_transaction(
         target.trusted.chain_id,
         [target.identity] if target.identity else [],
-        _only_transaction(lines, "`tx sign`"),
+        _only_transaction(lines, "this command"),
         LedgerTime().expiry_us(),
     )
 

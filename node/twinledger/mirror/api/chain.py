@@ -13,7 +13,8 @@ from twinledger.mirror.api.asking import Asker, At
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.following.progress import Phase
-from twinledger.mirror.reading import chain, overview, proving
+from twinledger.mirror.proofs import proving
+from twinledger.mirror.reading import chain, overview
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
 from twinledger.mirror.reading.overview import Overview

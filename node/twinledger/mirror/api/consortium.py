@@ -15,7 +15,8 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.api.answering import ProofOptions, describe, page_answer
 from twinledger.mirror.api.asking import After, Asker
-from twinledger.mirror.reading import consortium, proving
+from twinledger.mirror.proofs import proving
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.mirror.reading.view import View

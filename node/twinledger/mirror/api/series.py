@@ -19,7 +19,8 @@ from twinledger.mirror.api.asking import (
 )
 from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
-from twinledger.mirror.reading import proving, ranking, samples
+from twinledger.mirror.proofs import proving
+from twinledger.mirror.reading import ranking, samples
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic

@@ -21,7 +21,8 @@ from twinledger.mirror.api.asking import (
 )
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
-from twinledger.mirror.reading import filters, history, menus, proving, twins, vouching
+from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.reading import filters, history, menus, twins
 from twinledger.mirror.reading.answers import (
     HistoryEntry,
     ListedTwin,

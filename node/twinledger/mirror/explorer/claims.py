@@ -1,6 +1,6 @@
 """The things on pages that can be verified: each with the page's words, and how to prove it.
 
-`reading/proving` checks a proof from genesis, and `reading/vouching` holds it against the page.
+`proofs/proving` checks a proof from genesis, and `proofs/vouching` holds it against the page.
 """
 
 import math
@@ -11,7 +11,8 @@ from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import proving, twins, vouching
+from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View

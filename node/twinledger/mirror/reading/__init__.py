@@ -8,7 +8,5 @@ Read in this order:
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
 * the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
   `chain`, `consortium` and `overview`;
-* `sql`, from which the questions about twins are built;
-* `proving` and `comparing`, which fetch proofs from the node and hold the tables against them;
-* `vouching`, which holds a proof against the answer that a visitor has.
+* `sql`, from which the questions about twins are built.
 """

@@ -13,7 +13,8 @@ from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
 from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.reading import history, proving, twins, vouching
+from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.proofs.verify import verify
 

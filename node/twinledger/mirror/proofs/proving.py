@@ -25,7 +25,8 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import chain, comparing, history
+from twinledger.mirror.proofs import comparing
+from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim

@@ -13,7 +13,8 @@ from twinledger.client.records.twins import ChangedProperty, TwinUpdate
 from twinledger.client.wire import from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.mirror.reading import comparing, proving
+from twinledger.mirror.proofs import comparing, proving
+from twinledger.mirror.proofs.comparing import require_equal, same
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     HistoryEntry,
@@ -21,7 +22,6 @@ from twinledger.mirror.reading.answers import (
     Value,
     is_series,
 )
-from twinledger.mirror.reading.comparing import require_equal, same
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.proofs.claims import PropertyClaim, TransactionClaim
 from twinledger.queries.updates import updates_of
