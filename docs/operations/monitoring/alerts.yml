@@ -20,6 +20,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The node sent something that the members did not certify: {{ $labels.code }}."
+      - alert: TwinledgerMirrorTablesWrong
+        expr: twinledger_mirror_proof_differences_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A proof contradicted the mirror's tables. Check and repair them, then restart the mirror.
       - alert: TwinledgerMirrorBehind
         expr: twinledger_mirror_lag_blocks > 1000
         for: 15m

@@ -18,6 +18,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import STAFF
 from twinledger.mirror.metrics.gauges import ProgressCollector
+from twinledger.mirror.proofs.comparing import DIFFERENCES
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web.visitors import identity_of
 
@@ -37,6 +38,7 @@ def mount(app: FastAPI, mirror: Mirror) -> None:
     disable_created_metrics()  # type: ignore[no-untyped-call]
     registry = CollectorRegistry()
     registry.register(ProgressCollector(lambda: mirror.follower.progress))
+    registry.register(DIFFERENCES)
     ProcessCollector(registry=registry)
     app.add_middleware(_Counting, requests=_Requests(registry))
     scrapers = _Scrapers(mirror)

@@ -9,6 +9,7 @@ import math
 from collections.abc import Collection, Sequence
 from typing import Any, Final, NamedTuple
 
+from prometheus_client import Counter
 from sqlalchemy import Row, func, select
 
 from twinledger.client.records.twins import TwinUpdate
@@ -31,6 +32,10 @@ from twinledger.twins import state_kinds
 from twinledger.twins.range_totals import Totals, combined, of_periods
 from twinledger.twins.records import Action, Origin, Property, Series, TwinRecord
 from twinledger.twins.totals import TotalsKey
+
+DIFFERENCES: Final = Counter(
+    "twinledger_mirror_proof_differences", "Proofs that contradicted the tables.", registry=None
+)
 
 _logger: Final = logging.getLogger(__name__)
 _TRANSACTIONS: Final = schema.transactions.c
@@ -66,9 +71,10 @@ def require_equal(proven: object, stored: object, subject: str) -> None:
 
 
 def difference(subject: str) -> LedgerError:
-    """Logs PROOF_DIFFERS, and returns it."""
+    """Logs and counts PROOF_DIFFERS, and returns it."""
     error = LedgerError(Code.PROOF_DIFFERS, subject)
     _logger.error("%s", error)
+    DIFFERENCES.inc()
     return error
 
 

@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.progress import Phase, Progress
 from twinledger.mirror.metrics import serving
+from twinledger.mirror.proofs.comparing import require_equal
 from twinledger.mirror.web.errors import answer_errors
 
 OPERATIONS = Path(__file__).resolve().parents[4] / "docs" / "operations"
@@ -114,6 +115,14 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
     assert expected.items() <= served.values().items()
 
 
+def test_a_proof_that_contradicts_the_tables_is_counted(served: Served) -> None:
+    name = "twinledger_mirror_proof_differences_total"
+    previous = served.values()[name]
+    with pytest.raises(LedgerError):
+        require_equal(1, 2, "a value")
+    assert served.values()[name] == previous + 1
+
+
 def test_a_silent_node_is_down_and_leaves_no_stale_gauge(served: Served) -> None:
     served.values()
     served.progress = replace(EVERYTHING, node=None, height=None)
@@ -181,6 +190,7 @@ HEALTHY = {
     'twinledger_mirror_error{code="DATABASE_FULL"}': "1x40",
     "twinledger_mirror_lag_blocks": "3x40",
     'twinledger_mirror_requests_total{part="api",status="200"}': "0+600x40",
+    "twinledger_mirror_proof_differences_total": "0x40",
     "twinledger_node_has_leader": "1x40",
     "twinledger_node_certified_timestamp_seconds": "0+60x40",
     "twinledger_node_convicted_witnesses": "0x40",
@@ -195,6 +205,7 @@ TROUBLES = {
     "MirrorDown": {'up{job="twinledger"}': "0x40"},
     "MirrorWaiting": {'twinledger_mirror_phase{phase="waiting"}': "1x40"},
     "MirrorRefusesNode": {'twinledger_mirror_error{code="HEAD_CONFLICT"}': "1x40"},
+    "MirrorTablesWrong": {"twinledger_mirror_proof_differences_total": "1x40"},
     "MirrorBehind": {"twinledger_mirror_lag_blocks": "2000x40"},
     "MirrorServerErrors": {'twinledger_mirror_requests_total{part="api",status="503"}': "0+60x40"},
     "NodeDown": {"twinledger_node_up": "0x40", 'twinledger_mirror_phase{phase="waiting"}': "1x40"},
