@@ -1,5 +1,6 @@
 """Test configuration: the --full option, the ban on skips in CI, and the summary of seeds."""
 
+import gc
 import os
 import signal
 from collections.abc import Generator
@@ -31,6 +32,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "full: takes long; runs only with --full")
+    gc.set_threshold(20_000)  # a worker holds every module, which makes collections expensive
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     settings.load_profile("full" if config.getoption("--full") else "quick")

@@ -42,10 +42,19 @@ MEMORY_MAX = 1 << 30
 """A node uses some 80 MiB, and up to 400 while it refuses large messages."""
 DISK_MAX = 96 << 20
 """A node's disk reserve is two thirds of this."""
+FLOODS = (
+    EvilPeer.offer_a_snapshot_without_end,
+    EvilPeer.ask_with_large_contexts,
+    EvilPeer.flood_with_calls,
+    EvilPeer.forward_what_takes_long_to_read,
+    EvilPeer.ask_for_expensive_reads,
+    EvilPeer.flood_with_frames,
+)
+"""The attacks that keep both cores busy, and so run only in the long suite."""
 
 
 def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
-    devnet = play(tmp_path, ATTACKS)
+    devnet = play(tmp_path, [each for each in ATTACKS if each not in FLOODS])
     fault = f'"a peer violated the protocol", "peer": "{EVIL}"'
     assert all(fault in devnet.process(node).log.read_text() for node in devnet.layout.nodes)
 

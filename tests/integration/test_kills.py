@@ -22,8 +22,8 @@ from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 
 
-def test_four_kills_under_load_lose_and_double_nothing(tmp_path):
-    kill_under_load(tmp_path, kills=4, calls=16, think_s=THINK_S)
+def test_two_kills_under_load_lose_and_double_nothing(tmp_path):
+    kill_under_load(tmp_path, kills=2, calls=16, think_s=THINK_S)
 
 
 @pytest.mark.full

@@ -10,6 +10,7 @@ import secrets
 import shutil
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -133,8 +134,11 @@ async def lose_disk(membership: Membership, entry: NodeEntry) -> None:
         shutil.rmtree(devnet.layout.node_folder(entry) / part)
 
 
-async def every_change(membership: Membership) -> None:
-    """Makes each kind of change of the witnesses once, with an idle period after each."""
+async def every_change(membership: Membership, *, short: bool) -> None:
+    """Makes each kind of change of the witnesses once, with an idle period after each.
+
+    The short form only changes a key and admits a member.
+    """
     await membership.ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]))
     first, second, third, fourth = membership.devnet.layout.nodes
 
@@ -144,21 +148,26 @@ async def every_change(membership: Membership) -> None:
 
     await rotate_witness(membership, first)
     await left_alone(first)
+    await membership.voting(await membership.admit("insurer"))
+    await left_alone(first)
+    if short:
+        return
     await rotate_admin(membership, second.member)
     await left_alone(second)
     await lose_disk(membership, fourth)
     (new,) = await membership.replace(fourth, suffix="2")
     await membership.voting(new)
     await left_alone(third)
-    await membership.voting(await membership.admit("insurer"))
-    await left_alone(first)
     gone = await membership.remove("insurer")
     await left_alone(new)
     membership.end(gone)
 
 
-def test_a_ledger_that_is_left_alone_after_any_change_serves_new_clients_and_restarts(tmp_path):
-    lived(tmp_path, 4, every_change)
+@pytest.mark.parametrize("short", [True, pytest.param(False, marks=pytest.mark.full)])
+def test_a_ledger_that_is_left_alone_after_any_change_serves_new_clients_and_restarts(
+    tmp_path, short
+):
+    lived(tmp_path, 4, partial(every_change, short=short))
 
 
 async def two_disks_of_five(membership: Membership) -> None:
@@ -188,6 +197,7 @@ async def two_disks_of_five(membership: Membership) -> None:
     await check_serves(membership, membership.devnet.layout.nodes[0])
 
 
+@pytest.mark.full
 def test_two_lost_disks_of_five_are_replaced_and_everything_is_certified(tmp_path):
     lived(tmp_path, 5, two_disks_of_five)
 

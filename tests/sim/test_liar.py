@@ -33,7 +33,7 @@ def check_group(group: int, liar: Lies, record_property: Property) -> None:
 
 
 @each_liar
-@pytest.mark.parametrize("group", range(10))
+@pytest.mark.parametrize("group", range(4))
 def test_one_liar_does_not_stop_the_others(
     group: int, liar: Lies, record_property: Property
 ) -> None:
@@ -42,7 +42,7 @@ def test_one_liar_does_not_stop_the_others(
 
 @pytest.mark.full
 @each_liar
-@pytest.mark.parametrize("group", range(10, 130))
+@pytest.mark.parametrize("group", range(4, 130))
 def test_one_liar_does_not_stop_the_others_in_further_seeds(
     group: int, liar: Lies, record_property: Property
 ) -> None:

@@ -1,5 +1,6 @@
 """The entry point of `twinledger ...` and `python -m twinledger.cli ...`."""
 
+import gc
 import os
 
 from twinledger.cli.root import root
@@ -10,6 +11,8 @@ def main() -> None:
     # Silence gRPC's own logging, which would mix with a node's JSON lines and with our messages on
     # standard error. Its relevant failures reach us as errors anyway.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+    # At Python's own threshold a quarter of the start goes into collecting while modules load.
+    gc.set_threshold(50_000)
     root(prog_name="twinledger")
 
 

@@ -166,6 +166,7 @@ def _freeze_garbage_collection() -> None:
     gc.unfreeze()
     gc.collect()
     gc.freeze()
+    gc.set_threshold(700)  # the command line raised it; small collections keep pauses short
 
 
 def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:

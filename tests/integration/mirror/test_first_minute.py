@@ -34,6 +34,7 @@ def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_dele
     assert mirror.find() is None
 
 
+@pytest.mark.full
 def test_a_mirror_that_cannot_start_leaves_the_nodes_running(tmp_path: Path) -> None:
     folder, user = tmp_path / "D", User()
     try:

@@ -1,5 +1,6 @@
 """The summary of a simulated seed is printed, whichever process ran it."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -16,7 +17,8 @@ def test_a_seed_that_a_worker_ran_in_a_folder_below_is_printed(tmp_path: Path) -
     shutil.copy(CONFTEST, below.parent)
     (below / "test_seeds.py").write_text(SEED)
     done = subprocess.run(
-        (sys.executable, "-m", "pytest", "-q", "-n", "1", "-p", "no:cacheprovider", "tests"),
+        (sys.executable, "-m", "pytest", "-q", "-n", "1", "-p", "xdist.plugin", "tests"),
+        env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         cwd=tmp_path,
         capture_output=True,
         text=True,

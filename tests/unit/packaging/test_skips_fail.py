@@ -33,7 +33,7 @@ def run_in_a_checkout(folder: Path, ci: str, shared: bool) -> dict[str, int]:
     done = subprocess.run(
         [*pytest_here, "--continue-on-collection-errors", "tests"],
         cwd=tests.parent,
-        env={**os.environ, "CI": ci},
+        env={**os.environ, "CI": ci, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         capture_output=True,
         text=True,
         check=False,

@@ -70,10 +70,10 @@ def build_wheel(folder: Path) -> None:
     run(sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT)
 
 
-def install(wheel: Path, folder: Path) -> None:
-    run(sys.executable, "-m", "venv", folder)
-    pip = (folder / "bin" / "python", "-m", "pip", "install", "--quiet")
-    run(*pip, "--constraint", ROOT / "scripts" / "constraints.txt", wheel)
+def install(wheel: Path, folder: Path, *, with_pip: bool = False) -> None:
+    run(sys.executable, "-m", "venv", *([] if with_pip else ["--without-pip"]), folder)
+    pip = (sys.executable, "-m", "pip", "--python", folder / "bin" / "python", "install", "--quiet")
+    run(*pip, "--constraint", ROOT / "scripts" / "constraints.txt", "--no-compile", wheel)
 
 
 @pytest.fixture(scope="module")
@@ -145,7 +145,7 @@ def test_the_command_for_a_missing_extra_works_as_typed_when_the_wheel_is_gone(
     wheel: Path, tmp_path: Path
 ) -> None:
     copy = Path(shutil.copy(wheel, tmp_path))
-    install(copy, tmp_path / "an environment")
+    install(copy, tmp_path / "an environment", with_pip=True)
     copy.unlink()
     installed = BareInstall(tmp_path / "an environment" / "bin")
     run("bash", "-c", advised_command(installed, "twin", "--help"))
@@ -184,7 +184,7 @@ def test_a_proof_is_verified_by_the_base_alone(
 
 
 def test_the_base_install_includes_no_server_library(bare: BareInstall) -> None:
-    done = bare.run("python", "-m", "pip", "list", "--format=freeze")
-    installed = {line.split("==")[0].lower() for line in done.stdout.splitlines()}
+    names = "from importlib.metadata import *; print(*(each.name for each in distributions()))"
+    installed = set(bare.run("python", "-c", names).stdout.lower().split())
     assert {"twinledger", "pynacl", "protobuf", "click"} <= installed
     assert installed.isdisjoint({"grpcio", "plyvel", "networkx", "pydantic", "wntr"})

@@ -21,10 +21,10 @@ _KEEP_FOCUS: Final = """(event) => {
     // Or Tab would go on through the page behind the dialog.
     const stops = [...event.currentTarget.querySelectorAll("summary, button, pre")];
     if (event.shiftKey) stops.reverse();
-    const shown = stops.filter((each) => each.offsetParent), at = shown.indexOf(event.target);
-    if (event.key !== "Tab" || (at >= 0 && at < shown.length - 1)) return;
+    const visible = stops.filter((each) => each.offsetParent), at = visible.indexOf(event.target);
+    if (event.key !== "Tab" || (at >= 0 && at < visible.length - 1)) return;
     event.preventDefault();
-    shown[0].focus();
+    visible[0].focus();
 }"""
 
 
@@ -125,7 +125,7 @@ def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
         opener.set(aria_expanded=steps.visible)
 
     if not whole:
-        elements.note("The file proves more than is shown here; checking it yourself prints all.")
+        elements.note("The file proves more than is visible here; checking it yourself prints all.")
     with elements.line(classes="beside"):
         elements.button("Save as file", lambda: ui.download.content(proof.raw, name))
         opener = elements.button("Check it yourself", toggle, aria_expanded=False)

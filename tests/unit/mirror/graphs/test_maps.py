@@ -1,4 +1,4 @@
-"""What a map shows."""
+"""The dots, lines and colours of a map."""
 
 from collections.abc import Iterator
 from pathlib import Path
