@@ -55,6 +55,8 @@ def photograph(url: str, file: Path) -> None:
     day = datetime.fromtimestamp(yesterday(time.time_ns() // 1000) / 1e6, UTC).date()
     with launched() as browser, watched(browser.new_page(viewport=LAPTOP)) as page:
         visit(page, f"{url}/map?twin=tank-1&at={day}T08:00:00Z")
+        page.wait_for_selector("circle[data-twin]:not(.plain)")  # colours follow the shapes
+        page.wait_for_selector("circle.ring")
         page.screenshot(path=file, animations="disabled")
 
 
