@@ -45,6 +45,7 @@ def check_history(levels: list[dict[str, float]]) -> None:
     assert levels[0]["level_m"] == pytest.approx(3.993, abs=0.001)
 
 
+@pytest.mark.full
 def test_hiding_one_acknowledged_transaction_from_the_count_fails_the_demonstration(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -130,10 +130,11 @@ def _closed(log: Path, gone: NodeEntry) -> bool:
     )
 
 
+@pytest.mark.full
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("members", "think_s"),
-    [(("plant",), THINK_S), pytest.param(("plant", "maker", "owner"), 0.0, marks=pytest.mark.full)],
+    [(("plant",), THINK_S), (("plant", "maker", "owner"), 0.0)],
     ids=["one, at a moderate load", "three, at as much load as there is"],
 )
 def test_members_come_replace_two_nodes_at_once_and_go_again(

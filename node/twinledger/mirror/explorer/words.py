@@ -22,8 +22,6 @@ DAY_US: Final = 24 * HOUR_US
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 _PLAIN_NUMBERS: Final = (1e-4, 1e15)
 _NAMED_MAX: Final = 3
-_YEARS: Final = range(1_000, 10_000)
-"""Such an int without a unit is often a year or a code, which is written without a comma."""
 
 
 def now_us() -> int:
@@ -68,8 +66,6 @@ def value(content: CanonicalValue, unit: str = "") -> str:
     match content:
         case bool():
             return phrases.value(content)
-        case int() if not unit and content in _YEARS:
-            return str(content)
         case int() | float():
             return f"{number(content)}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
         case str():

@@ -24,7 +24,6 @@ JUNE_2_2025_US = 1_748_822_400 * SECOND_US
         (5e-324, "", "4.94e-324"),
         (INT_MAX, "unity", "9,223,372,036,854,775,807"),
         (3, "furlong", "3 furlong"),
-        (2019, "", "2019"),
         (True, "metre", "true"),
         ("a\0b\u202e", "", "a\\u0000b\\u202e"),
         (Timestamp(JUNE_2_2025_US + 21 * HOUR_US), "", "2 Jun 2025 21:00 UTC"),
