@@ -59,6 +59,9 @@ def drop_surplus(scope: Scope, visitor: Visitor) -> None:
     pages = [page for page, owner in owned if owner and owner.account == visitor.account]
     pages.sort(key=lambda page: (page.has_socket_connection, page.created))
     for page in pages[:-PAGES_OF_AN_ACCOUNT_MAX]:
+        # A closed page has a task that would delete it again, and fail.
+        for task in page._delete_tasks.values():  # noqa: SLF001 - NiceGUI's version is pinned
+            task.cancel()
         page.delete()
 
 

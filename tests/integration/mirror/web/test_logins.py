@@ -428,3 +428,17 @@ def test_a_login_that_cannot_be_added_is_refused_before_a_password_is_asked_for(
 def test_a_login_for_an_identity_that_the_ledger_lacks_gets_nothing(served):
     logins.add(served.logins, "typo", "utility/admn", PASSWORD)
     assert served.get("/metrics", auth=("typo", PASSWORD)).json()["code"] == "IDENTITY_NOT_FOUND"
+
+
+def test_a_closed_page_that_is_dropped_as_surplus_is_not_deleted_again(served, name, monkeypatch):
+    monkeypatch.setattr(pages, "PAGES_OF_AN_ACCOUNT_MAX", 1)
+    session = served.log_in(name)
+    page = Client.instances[open_page(served, session)]
+    monkeypatch.setattr(page.page, "resolve_reconnect_timeout", lambda: 3_600)
+    with socket_of(served, session) as websocket:
+        assert handshake(websocket, page.id)
+    wait_until(lambda: bool(page._delete_tasks))
+    (deleting,) = page._delete_tasks.values()
+    open_page(served, session)
+    wait_until(lambda: page.id not in Client.instances)
+    assert deleting.cancelling()
