@@ -208,6 +208,8 @@ def test_only_a_proven_recovery_removes_blocks(tmp_path: Path, monkeypatch: pyte
     data, profile = node.folder / "data", node.folder / "profile.toml"
     with node:
         fork = create(node, "kept")
+        book = node.node.resources.stores.heads  # a recovery goes on from the stored certificate
+        until(lambda: book.newest and head_of(book.newest).height >= fork, "it is stored")
     backup = shutil.copytree(data, tmp_path / "backup")
     with mirror_of(node) as mirror:
         with node:

@@ -368,10 +368,12 @@ class Heads:
         loop = asyncio.get_running_loop()
         while True:
             await asyncio.sleep(SAVE_S)
-            unsaved, self._unsaved = self._unsaved, None
-            if unsaved is not None:
+            if (unsaved := self._unsaved) is not None:
                 seen = dict(self.keeper.suspicions.seen)
                 await loop.run_in_executor(self.threads.signing, self._write, unsaved, seen)
+                # Only now: a stop cancels a write that has not begun, and `save` must make it up.
+                if self._unsaved is unsaved:
+                    self._unsaved = None
 
     def _write(self, certificate: Certificate, seen: dict[bytes, SignedHead]) -> None:
         self.stores.heads.note_newest(certificate.raw)
