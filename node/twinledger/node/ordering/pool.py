@@ -64,6 +64,7 @@ class Pool:
     max_transactions: int
     max_bytes: int
     total_bytes: int = 0
+    total_work: int = 0
     now_s: Callable[[], float] = time.monotonic
     _pending: dict[TransactionId, Pending] = field(default_factory=dict)
     _numbers: Iterator[int] = field(default_factory=itertools.count)
@@ -307,6 +308,7 @@ class Pool:
             if not self._used[user]:
                 del self._used[user]
         self.total_bytes += len(pending.raw) if part > 0 else -len(pending.raw)
+        self.total_work += pending.work if part > 0 else -pending.work
 
 
 def _of_node(account: Account) -> Account:

@@ -8,9 +8,11 @@ earlier one.
 A refusal by the leader is never final by itself. The transaction stays pending and is offered
 again, unless this node's own admission checks now refuse it too.
 
-A block is made of the pending transactions as soon as there is room for one more in flight; no
-timer is involved. A new transaction waits for all blocks in flight, so their total work is bounded
-too: others must not wait for several of the most expensive transactions that one identity can sign.
+An idle leader makes a block of the pending transactions at once. A block has a fixed cost on every
+node, so while one is in flight new transactions gather for the next, until they are enough to share
+that cost or the followers turn out to be far away. A new transaction waits for all blocks in
+flight, so their total work is bounded too: others must not wait for several of the most expensive
+transactions that one identity can sign.
 
 A new leader proposes nothing until it has executed its own no-op. By then it has seen every
 transaction of earlier leaders, so no transaction can end up in two blocks.
@@ -58,6 +60,10 @@ _FULL_BLOCKS: Final = 3
 """The work in flight, in full blocks. One is being executed; the others travel for twice as long,
 which is enough for a round trip around the world.
 """
+_GATHERED_WORK: Final = 15_000
+"""The work beside which a block's fixed cost is small: about a hundred single updates."""
+_TRAVEL_S: Final = 0.02
+"""A block that is not committed after this time is travelling, and the next need not wait."""
 
 logger = logging.getLogger(__name__)
 
@@ -68,6 +74,7 @@ class _Proposed(NamedTuple):
     leadership: tuple[int, str] | None
     height: int
     work: int
+    proposed_s: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +115,7 @@ class Proposer:
     """The latest leadership that was logged for refusing valid transactions."""
     _waiting: asyncio.Event = field(default_factory=asyncio.Event)
     _in_flight: list[_Proposed] = field(default_factory=list)
+    _travel_timer: asyncio.TimerHandle | None = None
 
     def wake(self) -> None:
         """Called when a transaction arrived, a block was executed, or the leadership changed."""
@@ -138,7 +146,7 @@ class Proposer:
 
     def _propose(self) -> None:
         proposed = False
-        while self.pool.waiting and self._has_room():
+        while self.pool.waiting and self._has_room() and self._has_gathered():
             if (time_us := self.replica.block_time_us()) is None:
                 break  # retried at the next housekeeping
             pending = self._take_block()
@@ -150,7 +158,7 @@ class Proposer:
                 self.pool.requeue((p.id for p in pending), self.pool.leadership)
                 break
             work, height = sum(p.work for p in pending), self.replica.core.last_index
-            self._in_flight.append(_Proposed(self.pool.leadership, height, work))
+            self._in_flight.append(_Proposed(self.pool.leadership, height, work, self.pool.now_s()))
             proposed = True
         if proposed:
             self.replica.advance()
@@ -167,6 +175,25 @@ class Proposer:
             and self.replica.core.last_index - executed < self.max_blocks_in_flight
             and sum(block.work for block in self._in_flight) < _FULL_BLOCKS * self.pace.work
         )
+
+    def _has_gathered(self) -> bool:
+        """Returns whether the waiting transactions should not wait for more to share a block."""
+        if not self._in_flight:
+            return True
+        waiting = self.pool.total_work - sum(block.work for block in self._in_flight)
+        if waiting >= min(_GATHERED_WORK, self.pace.work):
+            return True
+        newest = self._in_flight[-1]
+        if newest.height <= self.replica.core.commit:
+            return False  # it is being executed, which ends with a call of `wake`
+        left_s = newest.proposed_s + _TRAVEL_S - self.pool.now_s()
+        if left_s > 0 and self._travel_timer is None:
+            self._travel_timer = asyncio.get_running_loop().call_later(left_s, self._travelled)
+        return left_s <= 0
+
+    def _travelled(self) -> None:
+        self._travel_timer = None
+        self.wake()
 
     def _take_block(self) -> list[Pending]:
         limits = self.limits()

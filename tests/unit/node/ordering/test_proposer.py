@@ -10,6 +10,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.node.led import BEFORE, Led
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering import proposer
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
@@ -79,6 +80,58 @@ def test_nobody_waits_for_several_of_the_most_expensive_transactions():
             node.execute(node.core.last_index, each)
 
     run_story(story)
+
+
+def leading(node: Led) -> list[float]:
+    """Have a node lead with nothing in flight; returns its clock, for the test to set."""
+    now_s = [1.0]
+    node.pool.now_s = lambda: now_s[0]
+    node.take_block()
+    node.lead()
+    node.execute(node.core.last_index)
+    return now_s
+
+
+def arrive(node: Led, *raws: bytes, work: int = 20) -> list[TransactionId]:
+    ids = list[TransactionId]()
+    for raw in raws:
+        ids.append(node.add(raw, work=work))
+        node.proposer.wake()
+    return ids
+
+
+def newest_block(node: Led) -> tuple[bytes, ...]:
+    return BlockBody.decode(node.replica._persists[-1].entries[-1].payload).transactions
+
+
+def test_transactions_that_arrive_while_a_block_is_in_flight_share_the_next():
+    def story(node: Led) -> None:
+        leading(node)
+        first, *_ = arrive(node, b"first", b"second", b"third")
+        assert newest_block(node) == (b"first",)
+        node.execute(node.core.last_index, first)
+        assert newest_block(node) == (b"second", b"third")
+
+    run_story(story)
+
+
+def test_transactions_that_are_worth_a_block_do_not_wait_for_the_one_in_flight():
+    def story(node: Led) -> None:
+        leading(node)
+        arrive(node, b"first", b"second", b"third", b"fourth", work=10_000)
+        assert newest_block(node) == (b"second", b"third")
+
+    run_story(story)
+
+
+@looped
+async def test_transactions_do_not_wait_for_a_block_that_travels_far() -> None:
+    node = Led()
+    now_s = leading(node)
+    arrive(node, b"first", b"second")
+    assert newest_block(node) == (b"first",)
+    now_s[0] += 1
+    await until(lambda: newest_block(node) == (b"second",))
 
 
 def test_a_transaction_whose_forward_timed_out_is_not_proposed_twice_by_the_next_leader():
