@@ -98,7 +98,7 @@ def _count_one_change(draft: Overlay, state: StateReader) -> None:
 
     Proofs lead from set to set through the blocks that changed it, and need consecutive numbers.
     """
-    leaf = draft.changes.get(CONSORTIUM_KEY)
+    leaf = draft.changed(CONSORTIUM_KEY)
     if leaf is None:
         return
     after, number = Consortium.decode(leaf), load_consortium(state).set_number + 1
@@ -144,7 +144,7 @@ def _seal(
     transactions = block.body.transactions
     left_over = transactions[len(judge.receipts) :]
     receipts = tuple(judge.receipts + [_NO_ROOM] * len(left_over))
-    consortium = judge.draft.changes.get(CONSORTIUM_KEY)
+    consortium = judge.draft.changed(CONSORTIUM_KEY)
     header = BlockHeader(
         height=parent.height + 1,
         term=block.term,

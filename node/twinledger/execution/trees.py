@@ -46,26 +46,34 @@ def update_trees(
         if tree_update is not None:
             pages.update(tree_update.pages)
             stale += tree_update.stale
-            key = twin_key(twin_id)
-            own[key] = draft.get(key)
-    state = update(reader, parent, height, own)
+            own.append(twin_key(twin_id))
+    state = update(reader, parent, height, {key: _encode_in(draft, key) for key in own})
     return TreeUpdate(state.root, {**pages, **state.pages}, (*stale, *state.stale))
 
 
 def _changes_by_tree(
     draft: Overlay,
-) -> tuple[dict[bytes, bytes | None], dict[TwinId, dict[bytes, TwinLeaf | None]]]:
-    """Returns the draft's changes to the state tree, and those to each twin's tree."""
-    own: dict[bytes, bytes | None] = {}
+) -> tuple[list[bytes], dict[TwinId, dict[bytes, TwinLeaf | None]]]:
+    """Returns the changed keys of the state tree, and the changes to each twin's tree."""
+    own: list[bytes] = []
     leaves: dict[TwinId, dict[bytes, TwinLeaf | None]] = {}
-    for key, raw in draft.changes.items():
+    for key in draft.entries:
         position = leaf_position(key, Code.INTERNAL)
         if position is None:
-            own[key] = raw
+            own.append(key)
         else:
+            raw = draft.get(key)
             leaf = None if raw is None else twin_leaf(position.key, raw)
             leaves.setdefault(position.twin_id, {})[position.key] = leaf
     return own, leaves
+
+
+def _encode_in(draft: Overlay, key: bytes) -> bytes | None:
+    """Returns the bytes at a key and leaves them in the draft, so that they are encoded once."""
+    raw = draft.get(key)
+    if raw is not None:
+        draft.put(key, raw)
+    return raw
 
 
 def _update_twin(
@@ -79,5 +87,5 @@ def _update_twin(
     tree_update = update_tree(reader, twin_id, twin.tree, height, changes)
     if tree_update is not None:
         after = twin.with_tree(Branch(tree_update.root, height))
-        draft.put(twin_key(twin_id), after.encode())
+        draft.put(twin_key(twin_id), after)
     return tree_update

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, decode
 from twinledger.ledger.errors import Code, LedgerError
@@ -35,10 +35,18 @@ class CountedState(StateView, Protocol):
         ...
 
 
+class Record(Protocol):
+    """An immutable value that a draft holds as it is, until somebody asks for its bytes."""
+
+    def encode(self) -> bytes:
+        """Returns the canonical leaf."""
+        ...
+
+
 class StateDraft(CountedState, Protocol):
     """Reads and changes a state that nobody else sees until it is agreed."""
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def put(self, key: bytes, value: bytes | Record) -> None:
         """Sets the value at a key."""
         ...
 
@@ -55,39 +63,54 @@ class Overlay:
     """A draft of uncommitted changes over a base state.
 
     Overlays stack: a transaction's is on top of its block's, which is on top of the parent's state.
-    So a transaction that fails halfway leaves no trace, and each sees the effects of the last.
+    So a transaction that fails halfway leaves no trace, and each sees the effects of the last. A
+    `Record` stays decoded, so a block decodes and encodes a twin once, however often it changes.
     """
 
-    __slots__ = ("_base", "_changes", "_tallies")
+    __slots__ = ("_base", "_below", "_entries", "_tallies")
 
     def __init__(self, base: CountedState) -> None:
-        self._base = base
-        self._changes: dict[bytes, bytes | None] = {}
-        self._tallies: dict[bytes, int] = {}
+        self._base: Final = base
+        self._below: Final[Overlay | None] = base if isinstance(base, Overlay) else None
+        self._entries: Final[dict[bytes, bytes | Record | None]] = {}
+        self._tallies: Final[dict[bytes, int]] = {}
 
     @property
-    def changes(self) -> Mapping[bytes, bytes | None]:
-        """The changed keys, in no particular order; None marks a deleted key."""
-        return self._changes
+    def entries(self) -> dict[bytes, bytes | Record | None]:
+        """The changed keys with what was put there, in no particular order; None if deleted."""
+        return self._entries
+
+    @property
+    def changes(self) -> dict[bytes, bytes | None]:
+        """A copy of `entries` in which the records are encoded."""
+        return {key: _encoded(entry) for key, entry in self._entries.items()}
 
     @property
     def tallies(self) -> Mapping[bytes, int]:
         """The changed counts, in no particular order."""
         return self._tallies
 
+    def entry(self, key: bytes) -> bytes | Record | None:
+        """Returns the value at a key as it was put here or below, or else as the base has it."""
+        if key in self._entries:
+            return self._entries[key]
+        return self._base.get(key) if self._below is None else self._below.entry(key)
+
     def get(self, key: bytes) -> bytes | None:
         """Returns the value at a key as changed here, or else in the base."""
-        if key in self._changes:
-            return self._changes[key]
-        return self._base.get(key)
+        return _encoded(self.entry(key))
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def changed(self, key: bytes) -> bytes | None:
+        """Returns the value that was put at a key here, or None."""
+        return _encoded(self._entries.get(key))
+
+    def put(self, key: bytes, value: bytes | Record) -> None:
         """Sets the value at a key."""
-        self._changes[key] = value
+        self._entries[key] = value
 
     def delete(self, key: bytes) -> None:
         """Removes a key."""
-        self._changes[key] = None
+        self._entries[key] = None
 
     def tally(self, key: bytes) -> int:
         """Returns the count at a key, from this overlay or else from the base."""
@@ -101,8 +124,12 @@ class Overlay:
 
     def merge(self, above: Overlay) -> None:
         """Merges the changes of an overlay that is on top of this one."""
-        self._changes.update(above.changes)
-        self._tallies.update(above.tallies)
+        self._entries.update(above._entries)
+        self._tallies.update(above._tallies)
+
+
+def _encoded(entry: bytes | Record | None) -> bytes | None:
+    return entry if entry is None or isinstance(entry, bytes) else entry.encode()
 
 
 def decode_leaf(raw: bytes) -> CanonicalValue:

@@ -41,7 +41,7 @@ def store_update(
 ) -> Event:
     """Stores the twin's next version and returns the event."""
     after = next_version(twin, context, property_count)
-    state.put(state_keys.twin_key(after.twin_id), after.encode())
+    state.put(state_keys.twin_key(after.twin_id), after)
     return Event(kind, after.twin_id, after.version)
 
 

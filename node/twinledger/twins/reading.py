@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import cast
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import SortedState, StateView
+from twinledger.ledger.state import Overlay, SortedState, StateView
 from twinledger.twins import state_keys
 from twinledger.twins.records import Relationship, TwinRecord
 from twinledger.twins.state_kinds import RELATIONSHIP, leaf_records, twin_content
@@ -14,8 +15,11 @@ from twinledger.twins.state_kinds import RELATIONSHIP, leaf_records, twin_conten
 
 def find_twin(state: StateView, twin_id: TwinId) -> TwinRecord | None:
     """Returns a twin, or None if none with this id was ever created."""
-    raw = state.get(state_keys.twin_key(twin_id))
-    return None if raw is None else TwinRecord.decode(twin_id, raw)
+    key = state_keys.twin_key(twin_id)
+    entry = state.entry(key) if isinstance(state, Overlay) else state.get(key)
+    if isinstance(entry, bytes):
+        return TwinRecord.decode(twin_id, entry)
+    return cast("TwinRecord | None", entry)
 
 
 def load_twin(state: StateView, twin_id: TwinId) -> TwinRecord:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -62,7 +62,7 @@ class Action(StrEnum):
     INCREMENT = "increment"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True, unsafe_hash=True)
 class TwinRecord:
     """A twin's own record, a leaf of the state tree.
 
@@ -79,16 +79,40 @@ class TwinRecord:
         property_height: The block that last changed that tree; 0 if none ever did.
     """
 
-    twin_id: TwinId
-    model: str
-    owner: MemberName
-    version: int
-    history_head: bytes
-    retired: bool
-    successor_id: TwinId | None
-    property_count: int
-    property_root: bytes
-    property_height: int
+    twin_id: Final[TwinId]
+    model: Final[str]
+    owner: Final[MemberName]
+    version: Final[int]
+    history_head: Final[bytes]
+    retired: Final[bool]
+    successor_id: Final[TwinId | None]
+    property_count: Final[int]
+    property_root: Final[bytes]
+    property_height: Final[int]
+
+    def __init__(
+        self,
+        twin_id: TwinId,
+        model: str,
+        owner: MemberName,
+        version: int,
+        history_head: bytes,
+        retired: bool,
+        successor_id: TwinId | None,
+        property_count: int,
+        property_root: bytes,
+        property_height: int,
+    ) -> None:
+        self.twin_id = twin_id
+        self.model = model
+        self.owner = owner
+        self.version = version
+        self.history_head = history_head
+        self.retired = retired
+        self.successor_id = successor_id
+        self.property_count = property_count
+        self.property_root = property_root
+        self.property_height = property_height
 
     @property
     def tree(self) -> Branch:

@@ -31,6 +31,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.receipt import Event
+from twinledger.ledger.state import Record
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.operations.registry import KINDS
 
@@ -82,7 +83,8 @@ class World:
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         return iter(sorted(item for item in self.leaves.items() if item[0].startswith(prefix)))
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def put(self, key: bytes, value: bytes | Record) -> None:
+        assert isinstance(value, bytes)
         self.leaves[key] = value
 
     def delete(self, key: bytes) -> None:

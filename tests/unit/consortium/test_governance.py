@@ -30,6 +30,7 @@ from twinledger.consortium.rules import DEFAULT_RULES, Rules
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
+from twinledger.ledger.state import Record
 
 
 class CountingWorld(World):
@@ -46,7 +47,7 @@ class CountingWorld(World):
             self.accesses += 1
             yield item
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def put(self, key: bytes, value: bytes | Record) -> None:
         self.accesses += 1
         super().put(key, value)
 
