@@ -1,26 +1,48 @@
-"""A closed loop: a fixed number of writes in flight, each answered before the next is sent."""
+"""Sends requests in a closed or an open loop, and times them.
+
+A closed loop keeps a fixed number of requests in flight. It finds the highest rate, but it sends
+less while the system stalls, and so hides how long real callers would have waited. In an open loop
+request n is due at n / rate, whatever happened before, and its latency counts from that time.
+
+A run is timed as a whole, from its first request to its last answer. A fixed window would be off by
+up to a block of answers at each end.
+"""
 
 import asyncio
+import sys
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import Final
 
-VALUE_BYTES = 256
-KEYS = 1_000
+VALUE_BYTES: Final = 256
+KEYS: Final = 1_000
 """The number of keys or twins that the writes cycle through."""
 
-Send = Callable[[int], Awaitable[None]]
-"""Sends the n-th write and returns when it is answered; raises if it failed."""
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """How hard and how long a system is driven.
+
+    Attributes:
+        in_flight: The most requests in flight.
+        seconds: How long requests are sent.
+        rate: The requests a second of an open loop; None for a closed loop.
+    """
+
+    in_flight: int
+    seconds: float
+    rate: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Measurement:
-    """The result of one closed loop.
+    """The result of one run.
 
     Attributes:
-        in_flight: Writes in flight.
-        seconds: How long it was measured.
-        latencies: Seconds of each write that was answered while measuring, ascending.
+        in_flight: The most requests in flight.
+        seconds: From the start to the last answer.
+        latencies: The seconds of each request, ascending.
     """
 
     in_flight: int
@@ -29,61 +51,92 @@ class Measurement:
 
     @property
     def rate(self) -> float:
-        """Writes a second."""
+        """Requests a second."""
         return len(self.latencies) / self.seconds
 
     def percentile(self, share: float) -> float:
-        """Returns the latency, in seconds, that this share of the writes did not exceed."""
+        """Returns the latency, in seconds, that this share of the requests did not exceed."""
         return self.latencies[min(int(len(self.latencies) * share), len(self.latencies) - 1)]
 
 
-class Recorder:
-    """Records the latencies of writes answered after the warm-up and before the end."""
+class Run:
+    """Hands out the numbers of requests with the times they are due, and records their answers."""
 
-    def __init__(self, in_flight: int, warm_up_seconds: float, seconds: float) -> None:
-        """Starts the clock."""
-        self._in_flight = in_flight
-        self._seconds = seconds
-        self._begin = time.perf_counter() + warm_up_seconds
-        self._end = self._begin + seconds
+    def __init__(
+        self, load: Load, count: int = sys.maxsize, clock: Callable[[], float] = time.perf_counter
+    ) -> None:
+        """Starts the clock. The run ends after `load.seconds`, or after `count` requests."""
+        self.load = load
+        self._count = count
+        self._clock = clock
+        self._started = self._last_answer = clock()
+        self._next = 0
         self._latencies: list[float] = []
 
-    @property
-    def over(self) -> bool:
-        """True when nothing more should be sent."""
-        return time.perf_counter() >= self._end
+    def take(self) -> tuple[int, float] | None:
+        """Returns the next request's number and the time it is due; None once the run is over."""
+        number, now, rate = self._next, self._clock(), self.load.rate
+        due = now if rate is None else self._started + number / rate
+        if number >= self._count or max(now, due) >= self._started + self.load.seconds:
+            return None
+        self._next += 1
+        return number, due
 
-    def note(self, sent_at: float) -> None:
-        """Records that a write sent at `sent_at` has just been answered."""
-        now = time.perf_counter()
-        if self._begin <= now < self._end:
-            self._latencies.append(now - sent_at)
+    async def wait_until(self, due: float) -> None:
+        """Waits for a time; if it has passed, returns without letting other tasks run."""
+        if (seconds := due - self._clock()) > 0:
+            await asyncio.sleep(seconds)
+
+    def answered(self, due: float) -> None:
+        """Records that the request that was due at this time has just been answered."""
+        self._last_answer = self._clock()
+        self._latencies.append(self._last_answer - due)
 
     def result(self) -> Measurement:
         """Returns the measurement.
 
         Raises:
-            RuntimeError: Nothing was answered while measuring.
+            RuntimeError: Nothing was answered.
         """
         if not self._latencies:
-            raise RuntimeError(f"no write was answered in {self._seconds} s")
-        return Measurement(self._in_flight, self._seconds, tuple(sorted(self._latencies)))
+            raise RuntimeError(f"nothing was answered in {self.load.seconds} s")
+        seconds = self._last_answer - self._started
+        return Measurement(self.load.in_flight, seconds, tuple(sorted(self._latencies)))
+
+
+Send = Callable[[int], Awaitable[object]]
+"""Sends the n-th request and returns when it is answered; raises if it failed."""
+
+Driver = Callable[[Run], Awaitable[None]]
+"""Sends the requests of a run, and returns when all are answered; raises if one failed."""
+
+Workload = Callable[[int], Driver]
+"""Prepares so many requests, before the clock starts, and returns their driver."""
+
+
+def calls(send: Send) -> Driver:
+    """Returns a driver with one task for each request in flight."""
+
+    async def work(run: Run) -> None:
+        while request := run.take():
+            number, due = request
+            await run.wait_until(due)
+            await send(number)
+            run.answered(due)
+
+    async def drive(run: Run) -> None:
+        async with asyncio.TaskGroup() as workers:
+            for _ in range(run.load.in_flight):
+                workers.create_task(work(run))
+
+    return drive
 
 
 async def closed_loop(
     send: Send, in_flight: int, seconds: float, warm_up_seconds: float
 ) -> Measurement:
-    """Keeps `in_flight` calls of `send` running, and measures them."""
-    recorder = Recorder(in_flight, warm_up_seconds, seconds)
-    numbers = iter(range(1 << 62))
-
-    async def worker() -> None:
-        while not recorder.over:
-            sent_at = time.perf_counter()
-            await send(next(numbers))
-            recorder.note(sent_at)
-
-    async with asyncio.TaskGroup() as workers:
-        for _ in range(in_flight):
-            workers.create_task(worker())
-    return recorder.result()
+    """Keeps `in_flight` calls of `send` running, and measures them after a warm-up."""
+    await calls(send)(Run(Load(in_flight, warm_up_seconds)))
+    run = Run(Load(in_flight, seconds))
+    await calls(send)(run)
+    return run.result()

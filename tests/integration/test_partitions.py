@@ -1,7 +1,7 @@
 """Cut links, one-way cuts, slow links and paused processes between real nodes, under load.
 
 No acknowledged write is lost, no read is stale, and once the links are healed there is a leader and
-writes continue. How soon is measured by the simulation and by `scripts/bench --failover`, since
+writes continue. How soon is measured by the simulation and by `scripts/bench failover`, since
 here the machine may be busy.
 """
 

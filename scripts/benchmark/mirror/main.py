@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 import psycopg
 
-from scripts.benchmark.main import machine
+from scripts.benchmark.machine import machine
 
 from . import graphs, questions, replay
 from .parts import Figure, Setting
@@ -57,7 +57,3 @@ def main(parts: tuple[str, ...], size: float, database: str | None) -> None:
             for figure in PARTS[part](Setting(url, Path(folder), size)):
                 goal = f" (goal: {figure.goal})" if figure.goal else ""
                 click.echo(f"{figure.name}: {figure.value:,.2f} {figure.unit}{goal}")
-
-
-if __name__ == "__main__":
-    main()

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from sqlalchemy import select
 
-from scripts.benchmark import ledger
-from scripts.benchmark.load import VALUE_BYTES
-from scripts.benchmark.main import bound, seconds_per_check
+from scripts.benchmark.load import VALUE_BYTES, Load
+from scripts.benchmark.measuring import measure as measure_load
+from scripts.benchmark.systems import ledger
 from twinledger.client.operations import create_twin
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
@@ -38,11 +38,11 @@ def measure(setting: Setting) -> list[Figure]:
 
 
 async def _measure(setting: Setting) -> list[Figure]:
-    devnet, rate_max = setting.folder / "ledger", bound(seconds_per_check(), ledger.NODES)
+    devnet = setting.folder / "ledger"
     with closing(Database.open(setting.database)) as database:
-        async with ledger.consortium(devnet) as client:
-            seconds = SECONDS * setting.size
-            live = await ledger.measure_streams(client, IN_FLIGHT, seconds, 1.0, rate_max)
+        async with ledger.consortium(devnet) as nodes:
+            client, load = nodes.client, Load(IN_FLIGHT, SECONDS * setting.size)
+            live = await measure_load(ledger.streamed(client), load, 1.0)
             height = (await client.submit(create_twin("the-end"))).height
             with _running_mirror(devnet, setting) as process:
                 replay_seconds = await _time_until(database, height, process)

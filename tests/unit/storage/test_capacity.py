@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.disk import SENDINGS, bytes_per_reading
-from scripts.benchmark.telemetry import SAMPLINGS, Sampling, bytes_per_sample
+from scripts.benchmark.cluster.telemetry import SAMPLINGS, Sampling, bytes_per_sample
+from scripts.benchmark.parts.disk import SENDINGS, bytes_per_reading
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "operations" / "capacity.md"
 ROW = re.compile(r"^\| [^|]+ \| (\d+) \| (\d+) \|", re.MULTILINE)

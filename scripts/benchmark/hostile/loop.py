@@ -22,8 +22,8 @@ from typing import Any, Final
 import click
 import grpc.aio
 
-from scripts.benchmark import crowd
-from scripts.benchmark.held_node import TURNS
+from scripts.benchmark.hostile import crowd
+from scripts.benchmark.hostile.held_node import TURNS
 from scripts.benchmark.load import Measurement, closed_loop
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
@@ -59,7 +59,7 @@ from twinledger.v1.peer_service_pb2_grpc import PeerServiceStub
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 GOAL_MS: Final = 20
-_PROGRAM: Final = ("-m", "scripts.benchmark.held_node")
+_PROGRAM: Final = ("-m", "scripts.benchmark.hostile.held_node")
 _RELATED: Final = DEFAULT_LIMITS.max_relationships
 _WITH_POLICIES: Final = 150
 _AT_ONCE: Final = 1_000
@@ -141,7 +141,7 @@ async def _write_beside(layout: Layout, node: NodeEntry, kind: str) -> tuple[Mea
     Returns:
         How long the writes took, and how often the leader changed.
     """
-    program = ("-m", "scripts.benchmark.crowd", str(layout.path), kind)
+    program = ("-m", "scripts.benchmark.hostile.crowd", str(layout.path), kind)
     process = await asyncio.create_subprocess_exec(sys.executable, *program)
     writer = layout.identity(f"{layout.members[1]}/admin")
     try:
@@ -350,7 +350,3 @@ async def _exchange(peer: Any, hello: peer_pb.PeerHello, append: Append) -> None
     with suppress(grpc.aio.AioRpcError):
         async for _ in peer.Exchange(requests()):
             pass
-
-
-if __name__ == "__main__":
-    main()

@@ -17,7 +17,7 @@ from pathlib import Path
 import click
 
 from scripts.benchmark.load import Measurement, closed_loop
-from scripts.benchmark.main import machine
+from scripts.benchmark.machine import machine
 from twinledger.client import Ledger, connect
 from twinledger.client.operations import create_twin, increment_property, update_twin
 from twinledger.devnet.control import Devnet
@@ -120,7 +120,3 @@ async def _writing(ledger: Ledger, wanted: bool) -> AsyncIterator[None]:
         group.create_task(write())
         yield
         over.set()
-
-
-if __name__ == "__main__":
-    main()

@@ -141,7 +141,3 @@ def main(readings: int) -> None:
             *(f"{size * SENSORS * DAY_S / 1e9:.1f}" for size in sizes),
         ]
         click.echo(f"| {' | '.join(cells)} |")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """A benchmark process in which one identity loads a node as heavily as it can, until killed.
 
-python -m scripts.benchmark.crowd DEVNET KIND
+python -m scripts.benchmark.hostile.crowd DEVNET KIND
 """
 
 import asyncio

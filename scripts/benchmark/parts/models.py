@@ -123,7 +123,3 @@ def main() -> None:
     click.echo(f"| none | {unchecked:.1f} | |")
     for name, each in zip(models, checked, strict=True):
         click.echo(f"| {name} | {each:.1f} | {each - unchecked:.1f} |")
-
-
-if __name__ == "__main__":
-    main()

@@ -20,7 +20,7 @@ from typing import Any, Final
 import click
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
-from scripts.benchmark.models import enum_value, largest_model
+from scripts.benchmark.parts.models import enum_value, largest_model
 from twinledger.client import Value
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
@@ -544,7 +544,3 @@ def main() -> None:
             f"{grown:.0f} MiB (goal: under 300)."
         )
         chain.close()
-
-
-if __name__ == "__main__":
-    main()

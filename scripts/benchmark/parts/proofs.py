@@ -175,7 +175,3 @@ def _row(
         verify(raw, head.chain_id if head else None)
         spent.append(time.process_time() - started)
     return Row(twins, kind, len(raw), len(raw) - fixed, begun, median(spent) * 1e3)
-
-
-if __name__ == "__main__":
-    main()

@@ -23,9 +23,11 @@ from typing import Final
 
 import click
 
-from scripts.benchmark.ledger import create_twins, measure_streams
 from scripts.benchmark.links import Links
-from scripts.benchmark.main import machine
+from scripts.benchmark.load import Load
+from scripts.benchmark.machine import machine
+from scripts.benchmark.measuring import measure as measure_load
+from scripts.benchmark.systems.ledger import create_twins, streamed
 from twinledger.client import Ledger, connect
 from twinledger.client.operations import create_twin, increment_property, update_twin
 from twinledger.client.reading.light_client import FRESH_SECONDS
@@ -36,8 +38,6 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.node.configuration import ConsensusSection
 
 IN_FLIGHT: Final = 500
-_RATE_MAX: Final = 3_000.0
-"""The number of writes per second that are signed in advance."""
 
 _TWIN: Final = "far"
 _CHANGE: Final = update_twin(_TWIN, [increment_property("count", 1)])
@@ -270,7 +270,9 @@ async def _rates(world: World, seconds: float) -> tuple[float, float]:
     for node in await world.ends():
         async with world.client(node) as ledger:
             try:
-                measured = await measure_streams(ledger, IN_FLIGHT, seconds, _WARM_UP_S, _RATE_MAX)
+                measured = await measure_load(
+                    streamed(ledger), Load(IN_FLIGHT, seconds), _WARM_UP_S
+                )
             except RuntimeError as error:  # nothing was answered; the other figures remain valid
                 print(f"writes through {node.name}: {error}", file=sys.stderr)
                 rates.append(0.0)
@@ -345,7 +347,3 @@ def _resumed_in_time(killed: Figure, round_trip_ms: int) -> int:
     timeout_s = max(settings.election_ticks * settings.tick_ms / 1000, 1.5 * round_trip_s)
     bound_s = _FAILOVER * round_trip_s + timeout_s
     return sum(seconds <= bound_s for seconds in killed.seconds[round_trip_ms])
-
-
-if __name__ == "__main__":
-    main()

@@ -33,7 +33,3 @@ def main(blocks: int, twins: int) -> None:
         f"{report.seconds:.1f} s: {report.blocks_per_second:.0f} blocks a second; "
         f"{report.findings.count} wrong"
     )
-
-
-if __name__ == "__main__":
-    main()

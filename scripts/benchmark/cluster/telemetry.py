@@ -18,8 +18,9 @@ from pathlib import Path
 
 import click
 
-from scripts.benchmark import disk, ledger
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
+from scripts.benchmark.parts import disk
+from scripts.benchmark.systems import ledger
 from twinledger.cli.shell.sample_files import read_samples
 from twinledger.client import Ledger, Operation, Samples, operations
 from twinledger.client.sending.recording import operations_of, pack
@@ -150,8 +151,8 @@ def _transactions(flushes: Iterable[Flush]) -> Iterator[list[Operation]]:
 async def _rate_on_new_devnet(seconds: float) -> Rate:
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as directory:
         folder = Path(directory) / "ledger"
-        async with ledger.consortium(folder) as client:
-            return await measure_rate(client, folder, seconds)
+        async with ledger.consortium(folder) as nodes:
+            return await measure_rate(nodes.client, folder, seconds)
 
 
 @click.command()
@@ -169,7 +170,3 @@ def main(seconds: float, file: Path | None) -> None:
         flush = {ledger.twin_name(0): {"flow": Samples(content.times_us, content.values)}}
         kept, pruned = (_growth([], [flush], each) for each in (False, True))
         click.echo(f"| {file.name}, imported | {kept:.1f} | {pruned:.1f} |")
-
-
-if __name__ == "__main__":
-    main()

@@ -124,7 +124,3 @@ def _credential(number: int) -> Credential:
 def _record(node_id: NodeId, own: Credential) -> tuple[MemberName, Node]:
     presented = (NodeCertificate(own.certificate, 0),)
     return MemberName("member"), Node(node_id, "", "", True, b"", b"", presented)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,9 +1,15 @@
 """Measures how long an idle consortium accepts no writes after its leader gets SIGKILL."""
 
+import asyncio
+import json
+import tempfile
 import time
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
+import click
+
+from scripts.benchmark.machine import machine
 from twinledger.client import connect
 from twinledger.client.operations import create_twin
 from twinledger.devnet.control import Devnet
@@ -25,6 +31,25 @@ class Failovers:
     def within_two(self) -> int:
         """How many trials took at most two election timeouts."""
         return sum(outage <= 2 * self.election_timeout for outage in self.outages)
+
+
+@click.command()
+@click.option("--trials", default=20, show_default=True, help="How often the leader is killed.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+def main(trials: int, as_json: bool) -> None:
+    """Kills the leader of four nodes, and prints how soon writes are accepted again."""
+    with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
+        result = asyncio.run(measure(Path(folder) / "ledger", trials))
+    if as_json:
+        click.echo(json.dumps({"machine": machine(), **asdict(result)}))
+        return
+    ordered = sorted(result.outages)
+    click.echo(machine())
+    click.echo(f"writes accepted again after, s: {' '.join(f'{each:.2f}' for each in ordered)}")
+    click.echo(
+        f"within two election timeouts ({2 * result.election_timeout:.2f} s):"
+        f" {result.within_two} of {trials}"
+    )
 
 
 async def measure(folder: Path, trials: int) -> Failovers:

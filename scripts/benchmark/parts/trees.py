@@ -197,7 +197,3 @@ def _block_of(
 def _new_twin(twin_id: TwinId) -> TwinRecord:
     owner, zero = MemberName("utility"), bytes(32)
     return TwinRecord(twin_id, "", owner, 0, zero, False, None, len(PROPERTIES), EMPTY, 0)
-
-
-if __name__ == "__main__":
-    main()

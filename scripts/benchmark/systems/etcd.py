@@ -5,6 +5,7 @@ and 2 of a PutRequest; of a StatusResponse only the header's member id and the l
 """
 
 import asyncio
+import os
 import shutil
 import socket
 import subprocess
@@ -16,7 +17,8 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from .load import KEYS, VALUE_BYTES, Measurement, closed_loop
+from scripts.benchmark.load import KEYS, VALUE_BYTES, Workload, calls
+from scripts.benchmark.measuring import Servers
 
 NODES = 3
 _HOST = "127.0.0.1"
@@ -46,16 +48,20 @@ def _program() -> str:
 
 
 @asynccontextmanager
-async def cluster(folder: Path) -> AsyncIterator[str]:
-    """Runs three nodes that store their data in `folder`, and yields the leader's address."""
+async def cluster(folder: Path) -> AsyncIterator[tuple[Workload, Servers]]:
+    """Runs three nodes that store their data in `folder`, and yields puts to their leader."""
     ports = _free_ports(2 * NODES)
     clients, peers = ports[:NODES], ports[NODES:]
     processes = [_start(folder, number, clients, peers) for number in range(NODES)]
     try:
-        yield await _await_leader([f"{_HOST}:{port}" for port in clients])
+        addresses = [f"{_HOST}:{port}" for port in clients]
+        leader = await _await_leader(addresses)
+        pids = [process.pid for process in processes]
+        async with grpc.aio.insecure_channel(leader) as channel:
+            yield puts(channel), Servers(pids.pop(addresses.index(leader)), tuple(pids))
     finally:
         for process in processes:
-            process.terminate()
+            process.kill()  # after SIGTERM a leader tries for seconds to hand over
         for process in processes:
             process.wait()
 
@@ -146,13 +152,8 @@ def put_request(key: bytes, value: bytes) -> bytes:
     return b"\x0a" + _number(len(key)) + key + b"\x12" + _number(len(value)) + value
 
 
-async def measure(address: str, in_flight: int, seconds: float, warm_up: float) -> Measurement:
-    """Drives Put in a closed loop."""
-    requests = [put_request(b"bench-%04d" % key, bytes(VALUE_BYTES)) for key in range(KEYS)]
-    async with grpc.aio.insecure_channel(address) as channel:
-        put = channel.unary_unary("/etcdserverpb.KV/Put", bytes, bytes)
-
-        async def send(number: int) -> None:
-            await put(requests[number % KEYS], timeout=_CALL_SECONDS)
-
-        return await closed_loop(send, in_flight, seconds, warm_up)
+def puts(channel: grpc.aio.Channel) -> Workload:
+    """Returns the workload of one Put call for each write."""
+    put = channel.unary_unary("/etcdserverpb.KV/Put", bytes, bytes)
+    requests = [put_request(b"bench-%04d" % key, os.urandom(VALUE_BYTES)) for key in range(KEYS)]
+    return lambda _: calls(lambda number: put(requests[number % KEYS], timeout=_CALL_SECONDS))

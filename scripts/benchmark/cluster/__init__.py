@@ -1,0 +1,1 @@
+"""What running nodes do besides plain writes. The modules are independent."""

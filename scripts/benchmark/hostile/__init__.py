@@ -1,0 +1,5 @@
+"""What the worst permitted input costs a node.
+
+Read in this order: main, blocks (the slowest blocks), loop (the slowest calls) with its two
+programs, held_node and crowd.
+"""

@@ -1,0 +1,54 @@
+"""Describes this machine, and reads what a process on it has used."""
+
+import os
+import platform
+import time
+from pathlib import Path
+from typing import Final
+
+from twinledger.ledger.keys import SigningKey, verify
+
+_CHECKS: Final = 500
+_MESSAGE_BYTES: Final = 512
+"""About the size of a transaction with a value of 256 bytes."""
+
+
+def cores() -> int:
+    """Returns the number of cores that this process may use."""
+    return len(os.sched_getaffinity(0))
+
+
+def machine() -> str:
+    """Returns a one-line description of this machine."""
+    memory = round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30)
+    return f"{cores()} cores, {memory} GiB, {platform.system()}, Python {platform.python_version()}"
+
+
+def seconds_per_check() -> float:
+    """Returns the CPU time of one signature check as execution does it: the best of five runs."""
+    key = SigningKey.generate()
+    message = os.urandom(_MESSAGE_BYTES)
+    signature = key.sign(message)
+    return min(_timed(key.public_key, message, signature) for _ in range(5)) / _CHECKS
+
+
+def _timed(public_key: bytes, message: bytes, signature: bytes) -> float:
+    started = time.process_time()
+    for _ in range(_CHECKS):
+        verify(public_key, message, signature)
+    return time.process_time() - started
+
+
+def cpu_seconds(pid: int) -> float:
+    """Returns the CPU time that all threads of a process have used, in user and kernel mode."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def memory_mb(pid: int, field: str = "VmRSS") -> float:
+    """Returns a process's resident megabytes, or another field of its status.
+
+    RssAnon leaves out mapped files, which the kernel can drop at any time.
+    """
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(f"{field}:")) * 1024 / 1e6

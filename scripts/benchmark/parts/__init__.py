@@ -1,0 +1,1 @@
+"""Single parts of a node, each measured alone in one process. The modules are independent."""

@@ -1,0 +1,1 @@
+"""The speed of this ledger beside that of others. Start with main."""

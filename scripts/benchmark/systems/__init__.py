@@ -1,0 +1,1 @@
+"""The systems that are compared, three nodes of each: ledger (this one), etcd and cometbft."""
