@@ -94,6 +94,7 @@ class Held:
     what: str
 
 
+@click.command()
 def main() -> None:
     """Prints how long each call blocks the loop, and the latency of others' writes under load."""
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
