@@ -3,42 +3,73 @@
 The encoding is the project's own, so that a new release of a library cannot fork the state. It is
 specified in ``docs/formats``, "Canonical values". Each value has one encoding, and a decoder
 accepts nothing else.
+
+This is the hottest code of execution. Compiled, each call of ``librt.strings`` becomes a few
+machine instructions.
 """
 
 from __future__ import annotations
 
 import math
-import struct
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias, final
+
+from librt.strings import (
+    BytesWriter,
+    read_f64_be,
+    read_i32_be,
+    read_i64_be,
+    write_f64_be,
+    write_i32_be,
+    write_i64_be,
+)
 
 from twinledger.ledger.errors import Code, LedgerError, invariant
 
-V = TypeVar("V")
-
-MAX_DEPTH = 16
+MAX_DEPTH: Final = 16
 """How deeply lists and maps may nest."""
-INT_MIN = -(2**63)
-INT_MAX = 2**63 - 1
+INT_MIN: Final = -(2**63)
+INT_MAX: Final = 2**63 - 1
 
-_TAGGED_INT = struct.Struct(">Bq")
-_TAGGED_DOUBLE = struct.Struct(">Bd")
-_TAGGED_SIZE = struct.Struct(">BI")
-_INT = struct.Struct(">q")
-_DOUBLE = struct.Struct(">d")
-_SIZE = struct.Struct(">I")
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+# The first byte of an encoding.
+_NULL: Final = 0
+_FALSE: Final = 1
+_TRUE: Final = 2
+_INT: Final = 3
+_DOUBLE: Final = 4
+_STRING: Final = 5
+_BYTES: Final = 6
+_TIMESTAMP: Final = 7
+_LIST: Final = 8
+_MAP: Final = 9
+
+_HEADER_BYTES: Final = 5
+"""The length of a first byte and the size that follows it."""
 
 
-@dataclass(frozen=True, slots=True)
+@final
 class Timestamp:
     """A point in time, microseconds since 1970. It is a type of its own, distinct from int."""
 
-    us: int
+    __slots__ = ("us",)
+    __match_args__: Final = ("us",)
+
+    def __init__(self, us: int) -> None:
+        self.us: Final[int] = us
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Timestamp) and other.us == self.us
+
+    def __hash__(self) -> int:
+        return hash(self.us)
+
+    def __repr__(self) -> str:
+        return f"Timestamp(us={self.us})"
+
+    def __reduce__(self) -> tuple[type[Timestamp], tuple[int]]:
+        return Timestamp, (self.us,)
 
     def to_datetime(self) -> datetime:
         """Returns it in UTC; raises OverflowError outside the years 1 to 9999."""
@@ -62,52 +93,95 @@ _List: TypeAlias = list[CanonicalValue]
 _Map: TypeAlias = dict[str, CanonicalValue]
 
 
-def encode(value: CanonicalValue) -> bytes:
-    """Encodes a value.
+def encode(value: object) -> bytes:
+    """Encodes a canonical value. It takes any object, so that both forms refuse the others alike.
 
     Raises:
         LedgerError: NOT_FINITE, VALUE_TOO_DEEP, or BAD_VALUE for a value without an encoding.
     """
-    return b"".join(_encode_all((value,), 0))
+    out = BytesWriter()
+    write(out, value, 0)
+    return out.getvalue()
 
 
-def _encode_all(values: Iterable[Any], depth: int) -> list[bytes]:
-    find = _SCALARS.get
+def write(out: BytesWriter, value: Any, depth: int) -> None:
+    """Appends the encoding of a value inside `depth` lists and maps; raises as ``encode`` does."""
+    kind: object = type(value)  # the exact type: a bool is no int here
+    if kind is str:
+        write_string(out, value)
+    elif kind is int:
+        _write_number(out, _INT, value)
+    elif kind is bytes:
+        write_bytes(out, value)
+    elif kind is float:
+        _write_double(out, value)
+    elif value is None:
+        out.append(_NULL)
+    elif kind is bool:
+        out.append(_TRUE if value else _FALSE)
+    elif isinstance(value, Timestamp):
+        _write_number(out, _TIMESTAMP, value.us)
+    else:
+        _write_container(out, value, depth)
+
+
+def write_string(out: BytesWriter, value: str) -> None:
+    """Appends the encoding of a text; raises BAD_VALUE for a lone surrogate."""
     try:
-        return [
-            scalar(value) if (scalar := find(type(value))) else _encode_container(value, depth)
-            for value in values
-        ]
-    except struct.error:
-        raise LedgerError(Code.BAD_VALUE, "an int needs more than 64 bits") from None
+        text = value.encode()
     except UnicodeEncodeError:
         raise LedgerError(Code.BAD_VALUE, "text holds a lone surrogate") from None
+    out.append(_STRING)
+    write_i32_be(out, len(text))
+    out.write(text)
 
 
-def _encode_container(value: Any, depth: int) -> bytes:
-    container = _CONTAINERS.get(type(value))
-    if container is None:
+def write_bytes(out: BytesWriter, value: bytes) -> None:
+    """Appends the encoding of bytes."""
+    out.append(_BYTES)
+    write_i32_be(out, len(value))
+    out.write(value)
+
+
+def _write_number(out: BytesWriter, tag: int, number: int) -> None:
+    if not INT_MIN <= number <= INT_MAX:
+        raise LedgerError(Code.BAD_VALUE, "an int needs more than 64 bits")
+    out.append(tag)
+    write_i64_be(out, number)
+
+
+def _write_double(out: BytesWriter, number: float) -> None:
+    if not -math.inf < number < math.inf:
+        raise LedgerError(Code.NOT_FINITE, repr(number))
+    out.append(_DOUBLE)
+    write_f64_be(out, number)
+
+
+def _write_container(out: BytesWriter, value: Any, depth: int) -> None:
+    kind: object = type(value)
+    if kind is not list and kind is not dict:
         raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} has no canonical encoding")
     if depth >= MAX_DEPTH:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
-    # Empty containers are precomputed: per byte on the wire they would be the slowest input.
-    return container(value, depth) if value else _EMPTY[type(value)]
+    out.append(_LIST if kind is list else _MAP)
+    write_i32_be(out, len(value))
+    if kind is list:
+        items: list[object] = value
+        for item in items:
+            write(out, item, depth + 1)
+    elif value:
+        _write_entries(out, value, depth + 1)
 
 
-def _encode_list(value: list[Any], depth: int) -> bytes:
-    return _TAGGED_SIZE.pack(8, len(value)) + b"".join(_encode_all(value, depth + 1))
+def _write_entries(out: BytesWriter, entries: dict[Any, object], depth: int) -> None:
+    by_key = {_key(key): item for key, item in entries.items()}
+    for text in sorted(by_key):
+        write_i32_be(out, len(text))
+        out.write(text)
+        write(out, by_key[text], depth)
 
 
-def _encode_map(value: dict[str, Any], depth: int) -> bytes:
-    texts = [_key(key) for key in value]
-    entries = zip(texts, _encode_all(value.values(), depth + 1), strict=True)
-    parts = [_TAGGED_SIZE.pack(9, len(value))]
-    for text, item in sorted(entries):  # keys differ, so items are never compared
-        parts += (_SIZE.pack(len(text)), text, item)
-    return b"".join(parts)
-
-
-def _key(key: Any) -> bytes:
+def _key(key: object) -> bytes:
     if type(key) is not str:
         raise LedgerError(Code.BAD_VALUE, "a map's key is not text")
     try:
@@ -116,58 +190,25 @@ def _key(key: Any) -> bytes:
         raise LedgerError(Code.BAD_VALUE, "a map's key holds a lone surrogate") from None
 
 
-def _encode_double(value: float) -> bytes:
-    if not math.isfinite(value):
-        raise LedgerError(Code.NOT_FINITE, repr(value))
-    return _TAGGED_DOUBLE.pack(4, value)
-
-
-def _encode_string(value: str) -> bytes:
-    text = value.encode()
-    return _TAGGED_SIZE.pack(5, len(text)) + text
-
-
-def _encode_bytes(value: bytes) -> bytes:
-    return _TAGGED_SIZE.pack(6, len(value)) + value
-
-
-def _encode_timestamp(value: Timestamp) -> bytes:
-    return _TAGGED_INT.pack(7, value.us)
-
-
-# Looked up by exact type: a bool is no int here. Where C code can do it, no Python frame is made:
-# this is the hottest code of execution.
-_SCALARS: dict[type, Callable[[Any], bytes]] = {
-    type(None): {None: b"\x00"}.__getitem__,
-    bool: {False: b"\x01", True: b"\x02"}.__getitem__,
-    int: partial(_TAGGED_INT.pack, 3),
-    float: _encode_double,
-    str: _encode_string,
-    bytes: _encode_bytes,
-    Timestamp: _encode_timestamp,
-}
-
-_CONTAINERS: dict[type, Callable[[Any, int], bytes]] = {list: _encode_list, dict: _encode_map}
-_EMPTY: dict[type, bytes] = {list: _TAGGED_SIZE.pack(8, 0), dict: _TAGGED_SIZE.pack(9, 0)}
-
-
 def decode(raw: bytes) -> CanonicalValue:
     """Decodes a value. Accepts only bytes that ``encode`` could have written.
 
     Raises:
         LedgerError: MALFORMED.
     """
-    value: CanonicalValue = _whole(raw, _read)
+    reader = _Reader(raw)
+    value: CanonicalValue = reader.value(0)
+    reader.finish()
     return value
 
 
 def ascii_text(raw: bytes) -> str | None:
     """Returns the ASCII text that some bytes encode, or None. It is faster than ``decode``."""
-    start = _TAGGED_SIZE.size
-    if len(raw) < start or not raw.startswith(_TAGGED_SIZE.pack(5, len(raw) - start)):
+    size = len(raw) - _HEADER_BYTES
+    if size < 0 or raw[0] != _STRING or read_i32_be(raw, 1) != size:
         return None
     try:
-        return str(memoryview(raw)[start:], "ascii")
+        return str(memoryview(raw)[_HEADER_BYTES:], "ascii")
     except UnicodeDecodeError:
         return None
 
@@ -178,109 +219,131 @@ def decode_first(raw: bytes) -> tuple[CanonicalValue, int]:
     Raises:
         LedgerError: MALFORMED.
     """
-    return _guarded(raw, _read)
+    reader = _Reader(raw)
+    return reader.value(0), reader.offset
 
 
-def _whole(raw: bytes, read: Callable[[bytes], tuple[V, int]]) -> V:
-    """Returns a reader's result, after checking that it consumed all the bytes."""
-    value, end = _guarded(raw, read)
-    if end != len(raw):
-        raise LedgerError(Code.MALFORMED, "bytes follow a canonical value")
-    return value
+@final
+class _Reader:
+    """Reads values one after the other. Every failure is a LedgerError with MALFORMED."""
+
+    __slots__ = ("offset", "raw")
+
+    def __init__(self, raw: bytes) -> None:
+        self.raw: Final = raw
+        self.offset = 0
+
+    def value(self, depth: int) -> Any:  # noqa: C901, PLR0911 - one branch for each kind
+        raw, start = self.raw, self.offset + 1
+        if start > len(raw):
+            raise _too_short()
+        tag = raw[start - 1]
+        self.offset = start
+        if tag == _STRING:
+            return _text(self._sized())
+        if tag == _BYTES:
+            return self._sized()
+        if tag == _INT:
+            return read_i64_be(raw, self._skip(8))
+        if tag == _TIMESTAMP:
+            return Timestamp(read_i64_be(raw, self._skip(8)))
+        if tag == _DOUBLE:
+            return self._double()
+        if tag == _NULL:
+            return None
+        if tag <= _TRUE:
+            return tag == _TRUE
+        if tag == _LIST:
+            return self._list(depth)
+        if tag == _MAP:
+            return self._map(depth)
+        raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
+
+    def key(self, prefix: bytes) -> None:
+        """Reads exactly these bytes."""
+        start = self.offset
+        self.offset = end = start + len(prefix)
+        if self.raw[start:end] != prefix:
+            raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
+
+    def field(self, prefix: bytes, kind: object) -> Any:
+        """Reads a form's key, and returns the value after it, which must be of that type."""
+        self.key(prefix)
+        value = self.value(1)
+        if type(value) is not kind and kind is not object:
+            raise LedgerError(Code.MALFORMED, "a canonical map holds another kind of value")
+        return value
+
+    def finish(self) -> None:
+        """Checks that all the bytes were read."""
+        if self.offset != len(self.raw):
+            raise LedgerError(Code.MALFORMED, "bytes follow a canonical value")
+
+    def _skip(self, size: int) -> int:
+        """Passes over some bytes, and returns the offset of the first."""
+        start = self.offset
+        self.offset = end = start + size
+        if end > len(self.raw):
+            raise _too_short()
+        return start
+
+    def _double(self) -> float:
+        number = read_f64_be(self.raw, self._skip(8))
+        if not -math.inf < number < math.inf:
+            raise LedgerError(Code.MALFORMED, "a canonical double is not finite")
+        return number
+
+    def _sized(self) -> bytes:
+        raw, start = self.raw, self.offset + 4
+        if start > len(raw):
+            raise _too_short()
+        size: int = read_i32_be(raw, start - 4)
+        self.offset = end = start + size
+        if size < 0 or end > len(raw):
+            raise LedgerError(Code.MALFORMED, "a canonical length points past the end")
+        return raw[start:end]
+
+    def _count(self, depth: int) -> int:
+        if depth >= MAX_DEPTH:
+            raise LedgerError(Code.MALFORMED, f"more than {MAX_DEPTH} lists and maps nest")
+        signed: int = read_i32_be(self.raw, self._skip(4))
+        return signed & 0xFFFF_FFFF
+
+    def _list(self, depth: int) -> list[Any]:
+        items = []  # it grows with what was read: the count may be a lie
+        for _ in range(self._count(depth)):
+            items.append(self.value(depth + 1))  # noqa: PERF401
+        return items
+
+    def _map(self, depth: int) -> dict[str, Any]:
+        entries: dict[str, Any] = {}
+        previous = b""
+        for _ in range(self._count(depth)):
+            key = self._sized()
+            if entries and key <= previous:
+                raise LedgerError(Code.MALFORMED, "a canonical map's keys are not ascending")
+            previous = key
+            item = self.value(depth + 1)
+            entries[_text(key)] = item
+        return entries
 
 
-def _guarded(raw: bytes, read: Callable[[bytes], tuple[V, int]]) -> tuple[V, int]:
+def _text(raw: bytes) -> str:
     try:
-        return read(raw)
-    except (struct.error, IndexError):
-        raise LedgerError(Code.MALFORMED, "a canonical value ends too early") from None
+        return raw.decode()
     except UnicodeDecodeError:
         raise LedgerError(Code.MALFORMED, "a canonical text is not UTF-8") from None
 
 
-def _read(raw: bytes, offset: int = 0, depth: int = 0) -> tuple[Any, int]:
-    tag = raw[offset]
-    if tag >= len(_READERS):
-        raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
-    return _READERS[tag](raw, offset + 1, depth)
+def _too_short() -> LedgerError:
+    return LedgerError(Code.MALFORMED, "a canonical value ends too early")
 
 
-def _read_int(raw: bytes, offset: int, _depth: int) -> tuple[int, int]:
-    return _INT.unpack_from(raw, offset)[0], offset + 8
+def _map_header(count: int) -> bytes:
+    return bytes([_MAP]) + count.to_bytes(4)
 
 
-def _read_double(raw: bytes, offset: int, _depth: int) -> tuple[float, int]:
-    value = _DOUBLE.unpack_from(raw, offset)[0]
-    if not math.isfinite(value):
-        raise LedgerError(Code.MALFORMED, "a canonical double is not finite")
-    return value, offset + 8
-
-
-def _read_timestamp(raw: bytes, offset: int, _depth: int) -> tuple[Timestamp, int]:
-    return Timestamp(_INT.unpack_from(raw, offset)[0]), offset + 8
-
-
-def _read_sized(raw: bytes, offset: int) -> tuple[bytes, int]:
-    size = _SIZE.unpack_from(raw, offset)[0]
-    start = offset + 4
-    end = start + size
-    if end > len(raw):
-        raise LedgerError(Code.MALFORMED, "a canonical length points past the end")
-    return raw[start:end], end
-
-
-def _read_string(raw: bytes, offset: int, _depth: int) -> tuple[str, int]:
-    text, end = _read_sized(raw, offset)
-    return text.decode(), end
-
-
-def _read_bytes(raw: bytes, offset: int, _depth: int) -> tuple[bytes, int]:
-    return _read_sized(raw, offset)
-
-
-def _read_list(raw: bytes, offset: int, depth: int) -> tuple[list[Any], int]:
-    count, offset = _read_count(raw, offset, depth)
-    items = []
-    for _ in range(count):
-        item, offset = _read(raw, offset, depth + 1)
-        items.append(item)
-    return items, offset
-
-
-def _read_map(raw: bytes, offset: int, depth: int) -> tuple[dict[str, Any], int]:
-    count, offset = _read_count(raw, offset, depth)
-    entries: dict[str, Any] = {}
-    previous = None
-    for _ in range(count):
-        key, offset = _read_sized(raw, offset)
-        if previous is not None and key <= previous:
-            raise LedgerError(Code.MALFORMED, "a canonical map's keys are not ascending")
-        previous = key
-        entries[key.decode()], offset = _read(raw, offset, depth + 1)
-    return entries, offset
-
-
-def _read_count(raw: bytes, offset: int, depth: int) -> tuple[int, int]:
-    if depth >= MAX_DEPTH:
-        raise LedgerError(Code.MALFORMED, f"more than {MAX_DEPTH} lists and maps nest")
-    return _SIZE.unpack_from(raw, offset)[0], offset + 4
-
-
-# By the first byte of the encoding.
-_READERS: tuple[Callable[[bytes, int, int], tuple[Any, int]], ...] = (
-    lambda _raw, offset, _depth: (None, offset),
-    lambda _raw, offset, _depth: (False, offset),
-    lambda _raw, offset, _depth: (True, offset),
-    _read_int,
-    _read_double,
-    _read_string,
-    _read_bytes,
-    _read_timestamp,
-    _read_list,
-    _read_map,
-)
-
-
+@final
 class MapForm:
     """A canonical map with fixed keys and value types, as the leaves of the state are.
 
@@ -288,28 +351,41 @@ class MapForm:
     keys, builds no dict for each leaf, and needs no ``match`` (which costs twice the decoding).
     """
 
-    __slots__ = ("_fields", "_template", "keys")
+    __slots__ = ("_kinds", "_prefixes", "_shorter_header", "keys")
 
     def __init__(self, **kinds: type) -> None:
         """Takes each key's type, keys strictly ascending by bytes; ``object`` allows any value."""
-        self.keys = tuple(kinds)
         texts = [key.encode() for key in kinds]
         invariant(texts == sorted(texts), "a form's keys are not ascending")
-        prefixes = [_SIZE.pack(len(text)) + text for text in texts]
-        prefixes[0] = _TAGGED_SIZE.pack(9, len(kinds)) + prefixes[0]
-        self._fields = tuple(zip(prefixes, kinds.values(), strict=True))
-        # Keys alternate with slots for their values.
-        self._template = [part for prefix in prefixes for part in (prefix, b"")]
+        prefixes = [len(text).to_bytes(4) + text for text in texts]
+        prefixes[0] = _map_header(len(kinds)) + prefixes[0]
+        self.keys: Final = tuple(kinds)
+        self._kinds: Final[list[object]] = list(kinds.values())
+        self._prefixes: Final = prefixes  # what stands before each value
+        self._shorter_header: Final = _map_header(len(kinds) - 1)
 
     def encode(self, *values: CanonicalValue) -> bytes:
         """Encodes the map of these values, given in key order; raises as ``encode`` does."""
-        return self.join(*_encode_all(values, 1))
+        self._check_size(len(values))
+        out = BytesWriter()
+        anything: tuple[object, ...] = values
+        for position, prefix in enumerate(self._prefixes):
+            out.write(prefix)
+            write(out, anything[position], 1)
+        return out.getvalue()
 
     def join(self, *values: bytes) -> bytes:
         """Returns the map of these encoded values, given in key order."""
-        parts = self._template.copy()
-        parts[1::2] = values
-        return b"".join(parts)
+        self._check_size(len(values))
+        out = BytesWriter()
+        for position, prefix in enumerate(self._prefixes):
+            out.write(prefix)
+            out.write(values[position])
+        return out.getvalue()
+
+    def _check_size(self, count: int) -> None:
+        if count != len(self._prefixes):
+            raise ValueError(f"a form of size {len(self._prefixes)} was given {count} values")
 
     def split(self, raw: bytes) -> list[Any]:
         """Returns the values of such a map in key order, after checking their types.
@@ -317,7 +393,10 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        return _whole(raw, self._read)
+        reader, kinds = _Reader(raw), self._kinds
+        values = [reader.field(prefix, kinds[at]) for at, prefix in enumerate(self._prefixes)]
+        reader.finish()
+        return values
 
     def take_out(self, raw: bytes, position: int) -> tuple[Any, bytes]:
         """Returns the value at a position other than the first, and the map without that entry.
@@ -327,15 +406,10 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        value, start, end = None, 0, 0
-        try:
-            for prefix, kind in self._fields[: position + 1]:
-                start = end
-                value, end = _read_field(raw, start, prefix, kind)
-        except (struct.error, IndexError, UnicodeDecodeError):
-            raise LedgerError(Code.MALFORMED, "a canonical map ends too early") from None
-        header = _TAGGED_SIZE.pack(9, len(self._fields) - 1)
-        return value, header + raw[len(header) : start] + raw[end:]
+        reader = self._reader_at(raw, position)
+        start = reader.offset
+        value = reader.field(self._prefixes[position], self._kinds[position])
+        return value, self._shorter_header + raw[_HEADER_BYTES:start] + raw[reader.offset :]
 
     def last(self, raw: bytes) -> bytes:
         """Returns the encoding of such a map's last value, without decoding it.
@@ -343,30 +417,12 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        return _guarded(raw, self._find_last)[0]
+        reader = self._reader_at(raw, len(self._prefixes) - 1)
+        reader.key(self._prefixes[-1])
+        return raw[reader.offset :]
 
-    def _find_last(self, raw: bytes) -> tuple[bytes, int]:
-        end = 0
-        for prefix, kind in self._fields[:-1]:
-            _, end = _read_field(raw, end, prefix, kind)
-        prefix, _ = self._fields[-1]
-        if not raw.startswith(prefix, end):
-            raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
-        return raw[end + len(prefix) :], len(raw)
-
-    def _read(self, raw: bytes) -> tuple[list[Any], int]:
-        values = []
-        offset = 0
-        for prefix, kind in self._fields:
-            value, offset = _read_field(raw, offset, prefix, kind)
-            values.append(value)
-        return values, offset
-
-
-def _read_field(raw: bytes, offset: int, prefix: bytes, kind: type) -> tuple[Any, int]:
-    if not raw.startswith(prefix, offset):
-        raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
-    value, offset = _read(raw, offset + len(prefix), 1)
-    if type(value) is not kind and kind is not object:
-        raise LedgerError(Code.MALFORMED, "a canonical map holds another kind of value")
-    return value, offset
+    def _reader_at(self, raw: bytes, position: int) -> _Reader:
+        reader = _Reader(raw)
+        for earlier in range(position):
+            reader.field(self._prefixes[earlier], self._kinds[earlier])
+        return reader

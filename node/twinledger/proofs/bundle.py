@@ -11,7 +11,7 @@ from functools import cache
 from types import UnionType
 from typing import Any, Final, NoReturn, TypeVar, cast, get_args, get_origin, get_type_hints
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode_first, encode
+from twinledger.ledger.canonical import CanonicalValue, decode_first, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.claims import CLAIMS, Claim
 
@@ -185,7 +185,7 @@ def _refuse(why: str) -> NoReturn:
 
 def _to_value(record: Any) -> CanonicalValue:
     """Returns the canonical value of a record, a tuple of records, or a plain value."""
-    if _is_record(type(record)):
+    if is_dataclass(type(record)):
         return {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
     if isinstance(record, tuple):
         return [_to_value(item) for item in record]
@@ -202,7 +202,7 @@ def _read_record(kind: type[R], value: CanonicalValue) -> R:
 
 
 def _read(kind: Any, value: Any) -> Any:
-    if _is_record(kind):
+    if is_dataclass(kind):
         return _read_fields(kind, value)
     if get_origin(kind) is tuple:
         (item_kind, _) = get_args(kind)
@@ -211,10 +211,6 @@ def _read(kind: Any, value: Any) -> Any:
         (wanted, _) = get_args(kind)
         return None if value is None else _read(wanted, value)
     return _exactly(kind, value)
-
-
-def _is_record(kind: Any) -> bool:
-    return is_dataclass(kind) and kind is not Timestamp
 
 
 def _read_fields(kind: Any, value: Any) -> Any:
