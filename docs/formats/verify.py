@@ -929,8 +929,19 @@ def check_signatures(body, signatures, name):
     need(authors and len(authors) == len(signatures), name)
     for author, signature in zip(authors, signatures):
         _, key, _ = read_message(author, AUTHOR, name)
+        message = b"twinledger/v1/sign-transaction\0" + body
+        if len(signature) in range(97, 258, 32) and signature[0] == 2:
+            message, signature = group_message(body, signature[65:]), signature[1:65]
         need(len(key) == 32 and len(signature) == 64, name)
-        need(verifies(key, b"twinledger/v1/sign-transaction\0" + body, signature), name)
+        need(verifies(key, message, signature), name)
+
+
+def group_message(body, path):
+    """Returns what an author signed for the group in which a body has this path."""
+    node = leaf_hash(domain("transaction", body))
+    for start in range(0, len(path), 32):
+        node = node_hash(*sorted([node, path[start : start + 32]]))
+    return b"twinledger/v1/sign-group\0" + node
 
 
 # The entry point.

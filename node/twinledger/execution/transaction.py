@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from twinledger.ledger import domains, keys, names
+from twinledger.ledger import keys, names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import (
@@ -14,7 +14,9 @@ from twinledger.ledger.transaction import (
     Author,
     TransactionId,
     transaction_id,
+    verify_signature,
 )
+from twinledger.ledger.trees.signed_group import is_group_signature
 from twinledger.ledger.wire import read_message
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.v1 import operation_pb2, transaction_pb2
@@ -30,7 +32,7 @@ class Transaction:
         body: The serialized TransactionBody, as it was signed.
         chain_id: The chain it is meant for.
         authors: The signing identities: at least one, none twice.
-        signatures: One for each author, in their order, 64 bytes each.
+        signatures: One for each author, in their order, each in the form of a suite.
         expires_at_us: The last block time at which it may be executed.
         salt: 16 random bytes.
         operations: The parsed operations, in order.
@@ -101,8 +103,10 @@ def _read_signatures(signatures: Sequence[bytes], author_count: int) -> tuple[by
         raise LedgerError(
             Code.WRONG_SIGNATURE_COUNT, f"{len(signatures)} signatures, {author_count} authors"
         )
-    if any(len(signature) != keys.SIGNATURE_SIZE for signature in signatures):
-        raise LedgerError(Code.BAD_SIGNATURE, f"a signature has {keys.SIGNATURE_SIZE} bytes")
+    for signature in signatures:
+        if len(signature) != keys.SIGNATURE_SIZE and not is_group_signature(signature):
+            detail = f"a signature has {keys.SIGNATURE_SIZE} bytes, or the form of a group's"
+            raise LedgerError(Code.BAD_SIGNATURE, detail)
     return tuple(signatures)
 
 
@@ -131,10 +135,9 @@ def check_signatures(transaction: Transaction) -> None:
     Raises:
         LedgerError: BAD_SIGNATURE, naming the author or the key's owner.
     """
-    message = domains.SIGN_TRANSACTION + transaction.body
     for author, signature in zip(transaction.authors, transaction.signatures, strict=True):
         try:
-            keys.verify(author.public_key, message, signature)
+            verify_signature(author.public_key, transaction.body, transaction.id, signature)
         except LedgerError as error:
             raise LedgerError(error.code, f"of {author.identity}") from None
     check_key_proofs(transaction)

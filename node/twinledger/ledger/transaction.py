@@ -13,6 +13,7 @@ from typing import NewType
 from twinledger.ledger import domains, keys
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.trees.signed_group import is_group_signature, verify_in_group
 from twinledger.ledger.wire import read_message
 from twinledger.v1 import operation_pb2, transaction_pb2
 
@@ -104,6 +105,18 @@ def build_body(
 def signature(body: bytes, key: keys.MessageSigner) -> bytes:
     """Returns one author's signature of a body."""
     return key.sign(domains.SIGN_TRANSACTION + body)
+
+
+def verify_signature(public_key: bytes, body: bytes, body_id: bytes, signature: bytes) -> None:
+    """Checks one author's signature, of either suite. `body_id` is the body's `transaction_id`.
+
+    Raises:
+        LedgerError: BAD_SIGNATURE.
+    """
+    if is_group_signature(signature):
+        verify_in_group(public_key, body_id, signature)
+    else:
+        keys.verify(public_key, domains.SIGN_TRANSACTION + body, signature)
 
 
 def assemble(body: bytes, signatures: Sequence[bytes]) -> bytes:

@@ -6,8 +6,8 @@ So a verifier also accepts transactions with operations that it does not know.
 
 from __future__ import annotations
 
-from twinledger.ledger import domains, keys
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.transaction import transaction_id, verify_signature
 from twinledger.ledger.wire import read_message
 from twinledger.proofs.claims import DisclosedTransaction
 from twinledger.v1 import transaction_pb2
@@ -42,7 +42,7 @@ def check(transaction: DisclosedTransaction) -> tuple[str, ...]:
     body = read_message(transaction_pb2.TransactionBody, transaction.body, newer=True)
     if not body.authors or len(body.authors) != len(transaction.signatures):
         raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "each author signs once")
-    message = domains.SIGN_TRANSACTION + transaction.body
+    body_id = transaction_id(transaction.body)
     for author, signature in zip(body.authors, transaction.signatures, strict=True):
-        keys.verify(author.public_key, message, signature)
+        verify_signature(author.public_key, transaction.body, body_id, signature)
     return tuple(author.identity for author in body.authors)

@@ -67,7 +67,7 @@ class Author(google.protobuf.message.Message):
     public_key: builtins.bytes
     """The Ed25519 public key that signs, 32 bytes: it must be the identity's registered key."""
     suite: builtins.int
-    """The signature suite. 1: Ed25519 exactly as libsodium verifies it. Others are refused."""
+    """The suite of the key. 1: Ed25519 exactly as libsodium verifies it. Others are refused."""
     def __init__(
         self,
         *,
@@ -91,7 +91,9 @@ class SignedTransaction(google.protobuf.message.Message):
     """A serialized TransactionBody."""
     @property
     def signatures(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """One signature of 64 bytes for each author, in the authors' order, no more and no fewer."""
+        """One signature for each author, in the authors' order, no more and no fewer: 64 bytes, or the
+        signature of a group with this transaction's path in it (docs/formats, "Transaction").
+        """
 
     def __init__(
         self,

@@ -398,6 +398,17 @@ def items_in(m: Any) -> int:
     return len(inner) + sum(map(items_in, inner))
 
 
+def verify_author(public_key: bytes, body: bytes, signature: bytes) -> None:
+    """Checks a signature of either suite, in a well-formed transaction."""
+    if len(signature) == 64:
+        verify(public_key, b"twinledger/v1/sign-transaction\0" + body, signature)
+        return
+    node = sha256(b"\0" + domain("transaction", body)).digest()
+    for start in range(65, len(signature), 32):
+        node = sha256(b"\1" + b"".join(sorted([node, signature[start : start + 32]]))).digest()
+    verify(public_key, b"twinledger/v1/sign-group\0" + node, signature[1:65])
+
+
 def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
     """Returns a well-formed transaction, its body and its work."""
     need(len(raw) <= limits["max_transaction_bytes"])
@@ -407,7 +418,8 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
     need(len(body.chain_id) == 32 and len(body.salt) == 16)
     need(1 <= n <= limits["max_authors"] and 1 <= len(body.operations) <= limits["max_operations"])
     need(len({author.identity for author in body.authors}) == n == len(signed.signatures))
-    need(all(len(signature) == 64 for signature in signed.signatures))
+    for signature in signed.signatures:
+        need(len(signature) == 64 or (len(signature) in range(97, 258, 32) and signature[0] == 2))
     for author in body.authors:
         need(matches(IDENTITY, author.identity))
         need(len(author.public_key) == 32 and author.suite == 1)
@@ -1255,9 +1267,8 @@ class Ledger:
             need(domain("transaction", signed.body) not in self.used)
             need(0 <= body.expires_at_us - self.time_us <= limits["max_lifetime_us"])
             authors_of(self.state, body, self.time_us)
-            message = b"twinledger/v1/sign-transaction\0" + signed.body
             for author, signature in zip(body.authors, signed.signatures, strict=True):
-                verify(author.public_key, message, signature)
+                verify_author(author.public_key, signed.body, signature)
             for operation in body.operations:
                 check_key_proofs(operation)
         except RefusedError:

@@ -123,6 +123,18 @@ def test_the_recipe_for_signing():
     assert signed.hex() == case["signed_transaction"]
 
 
+def test_the_recipe_for_signing_a_group():
+    def parent(*children: bytes) -> bytes:
+        return sha256(b"\1" + min(children) + max(children)).digest()
+
+    case, key = VECTORS["signed_group"], SigningKey(bytes.fromhex(VECTORS["signing"]["seed"]))
+    a, b, c, d, e = (sha256(b"\0" + bytes.fromhex(i)).digest() for i in case["transaction_ids"])
+    ab, cd = parent(a, b), parent(c, d)
+    signature = key.sign(b"twinledger/v1/sign-group\0" + parent(parent(ab, cd), e)).signature
+    paths = [b + cd + e, a + cd + e, d + ab + e, c + ab + e, parent(ab, cd)]
+    assert [(b"\2" + signature + path).hex() for path in paths] == case["signatures"]
+
+
 def test_the_recipe_for_a_read_token():
     case = VECTORS["read_token"]
     body = ReadTokenBody(

@@ -36,10 +36,11 @@ from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.read_token import ReadToken, make_token
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import sign
+from twinledger.ledger.transaction import sign, transaction_id
 from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
 from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.signed_group import sign_group
 from twinledger.ledger.trees.state_prover import prove
 from twinledger.storage.chain.records import (
     UpdateLocation,
@@ -157,6 +158,7 @@ def vectors() -> dict[str, Any]:
         },
         "policy": policy(),
         "signing": signing(chain),
+        "signed_group": signed_group(),
         "read_token": read_token(chain),
         "blocks": blocks,
         "entries": entries(chain, blocks),
@@ -386,6 +388,15 @@ def signing(chain: Chain) -> dict[str, Any]:
         "transaction_id": transaction.id.hex(),
         "signature": transaction.signatures[0].hex(),
         "signed_transaction": raw.hex(),
+    }
+
+
+def signed_group() -> dict[str, Any]:
+    """Five ids, and the signature that each gets when the key of `signing` signs them at once."""
+    ids = [transaction_id(bytes([number])) for number in range(5)]
+    return {
+        "transaction_ids": [each.hex() for each in ids],
+        "signatures": [each.hex() for each in sign_group(ids, UTILITY.key)],
     }
 
 
