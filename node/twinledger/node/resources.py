@@ -126,7 +126,7 @@ class Resources:
 
     def limits(self) -> Limits:
         """Returns the limits under which the next block is executed."""
-        return limits_of(self.stores.chain)
+        return limits_of(self.stores.chain.newest)
 
     def hello(self) -> PeerHello:
         """Returns this node's current greeting to its peers."""

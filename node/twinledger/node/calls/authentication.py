@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, load_consortium
+from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
@@ -40,7 +40,7 @@ class Authenticator:
     known_height: int = 0
     """A height that the ledger is known to have reached. Until then this node may lack a key."""
     _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
-    _consortium: tuple[bytes, Consortium] | None = None
+    _names_in: tuple[Consortium, frozenset[str]] | None = None
 
     def enter(
         self, method: str, audience: Audience, metadata: Iterable[tuple[str, str | bytes]]
@@ -60,7 +60,7 @@ class Authenticator:
 
     def recheck(self, caller: "Caller") -> None:
         """Refuses a caller that was revoked, or whose key or role changed, since its admission."""
-        record = find_identity(self.chain, caller.record.identity)
+        record = find_identity(self.chain.newest, caller.record.identity)
         if record is None or record.public_key != caller.record.public_key:
             raise LedgerError(Code.TOKEN_REFUSED, "its key was changed")
         self._check_valid(record)
@@ -69,17 +69,14 @@ class Authenticator:
 
     def consortium(self) -> Consortium:
         """Returns the consortium as this node has executed it."""
-        raw = self.chain.get(CONSORTIUM_KEY)
-        if raw is None or self._consortium is None or self._consortium[0] != raw:
-            self._consortium = raw or b"", load_consortium(self.chain)
-        return self._consortium[1]
+        return load_consortium(self.chain.newest)
 
     def _authenticate(self, raw: bytes, method: str) -> IdentityRecord:
         cached = self._checked.get(raw)
         token = cached[0] if cached else ReadToken.parse(raw)
         token.check(self.chain_id, self._names(), method)
         self._check_time(token)
-        record = find_identity(self.chain, token.identity)
+        record = find_identity(self.chain.newest, token.identity)
         if record is None:
             raise self._unknown_signer()
         if cached is None or cached[1] != record.public_key:
@@ -118,12 +115,12 @@ class Authenticator:
 
     def _names(self) -> frozenset[str]:
         """Returns the names that a token may use for this node: its id and its client address."""
-        addresses = [
-            node.client_address
-            for _, node in self.consortium().peers
-            if node.node_id == self.node_id
-        ]
-        return frozenset([self.node_id, *addresses])
+        consortium = self.consortium()
+        if self._names_in is None or self._names_in[0] is not consortium:
+            own = [node for _, node in consortium.peers if node.node_id == self.node_id]
+            names = frozenset([self.node_id, *(node.client_address for node in own)])
+            self._names_in = consortium, names
+        return self._names_in[1]
 
 
 @dataclass(slots=True)

@@ -140,7 +140,7 @@ class Intake:
         caller, party, check = sender
         if not self._calls.fits(party, 1):
             raise _overloaded(f"{self._calls.used} calls are open")
-        share = self._shares.setdefault(caller, _Share(party))
+        share = self._shares.get(caller) or self._shares.setdefault(caller, _Share(party))
         if len(share.calls) >= self._calls_each:
             raise _overloaded(f"{len(share.calls)} calls of this caller are open")
         open_call = OpenCall(self, share, check)
@@ -218,6 +218,9 @@ class Intake:
         """Reserves room for one message, waiting briefly for it if necessary."""
         if not self._bytes.fits(share.party, self.message_bytes):
             raise _overloaded(f"requests of {self._bytes.used} bytes are open")
+        if not share.waiting and self._fits(share):
+            self._take(share, self.message_bytes)
+            return
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         share.waiting.append(turn)
         self.resize(share, 0)

@@ -14,10 +14,10 @@ they do not delay the others.
 import heapq
 import itertools
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
-from dataclasses import dataclass, field, replace
-from typing import Final
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
@@ -36,8 +36,7 @@ _TURN: Final = _WHOLE >> 10
 """The part that one party may have ordered per turn: a few small transactions."""
 
 
-@dataclass(frozen=True, slots=True)
-class Pending:
+class Pending(NamedTuple):
     """One pending transaction."""
 
     id: TransactionId
@@ -68,7 +67,7 @@ class Pool:
     now_s: Callable[[], float] = time.monotonic
     _pending: dict[TransactionId, Pending] = field(default_factory=dict)
     _numbers: Iterator[int] = field(default_factory=itertools.count)
-    _used: Counter[Hashable] = field(default_factory=Counter)
+    _used: dict[Hashable, int] = field(default_factory=dict)
     """The parts in use: per party, per identity, and for each of these per forwarding node. The
     total is under the key ().
     """
@@ -116,7 +115,7 @@ class Pool:
             return
         part = self._part(len(raw), work)
         if not self._is_next(account) or not self._has_room(account, part):
-            if not self._used[_of_node(account)]:
+            if _of_node(account) not in self._used:
                 self._next.setdefault(account.party, {})[account.through] = self.now_s() + _NEXT_S
             raise LedgerError(
                 Code.POOL_FULL,
@@ -124,18 +123,12 @@ class Pool:
                 f" {account.member} may add none now",
                 retry_after_us=RETRY_AFTER_FULL_US,
             )
-        self._next.get(account.party, {}).pop(account.through, None)
-        backlog_s = _ORDERED_S * self._used[()] / _WHOLE
+        if account.party in self._next:
+            self._next[account.party].pop(account.through, None)
+        now_s, backlog_s = self.now_s(), _ORDERED_S * self._used.get((), 0) / _WHOLE
+        number = next(self._numbers)
         pending = Pending(
-            id=transaction_id,
-            raw=raw,
-            expires_at_us=expires_at_us,
-            work=work,
-            account=account,
-            part=part,
-            arrived_s=self.now_s(),
-            backlog_s=backlog_s,
-            number=next(self._numbers),
+            transaction_id, raw, expires_at_us, work, account, part, now_s, backlog_s, None, number
         )
         self._pending[transaction_id] = pending
         self._use(pending, part)
@@ -210,9 +203,8 @@ class Pool:
         for account, own in self._by_account(refused).items():
             for transaction_id in own:
                 refusal = leadership[1], refused[transaction_id]
-                self._pending[transaction_id] = replace(
-                    self._pending[transaction_id], refusal=refusal
-                )
+                pending = self._pending[transaction_id]
+                self._pending[transaction_id] = pending._replace(refusal=refusal)
             self._refused.put_back(account, [*own, *self._unhanded.leave(account)], self._number)
 
     def try_again(self, max_transactions: int, max_bytes: int) -> int:
@@ -277,12 +269,14 @@ class Pool:
         Otherwise a party that fills the pool through one node could indefinitely keep out its own
         transactions that another node forwards, and that node would blame the leader.
         """
-        waiting, now_s = self._next.get(account.party, {}), self.now_s()
+        if account.party not in self._next:
+            return True
+        waiting, now_s = self._next[account.party], self.now_s()
         for node, until_s in list(waiting.items()):
             if until_s >= now_s:
                 return node == account.through
             del waiting[node]
-        self._next.pop(account.party, None)
+        del self._next[account.party]
         return True
 
     def _has_room(self, account: Account, part: int) -> bool:
@@ -293,24 +287,25 @@ class Pool:
         that has nothing here, however greedy the others are (Choudhury and Hahne, "Dynamic queue
         length thresholds", 1998).
         """
-        free = _WHOLE - self._used[()]
-        of_party = self._used[account.party]
+        used = self._used.get
+        free, of_party = _WHOLE - used((), 0), used(account.party, 0)
         if not of_party:
             return free >= _WHOLE // self.max_transactions
         left_to_party = free - of_party - 2 * part
-        left_to_identity = left_to_party - self._used[account[:2]] - part
-        return self._used[account] + part <= left_to_identity
+        left_to_identity = left_to_party - used(account[:2], 0) - part
+        return used(account, 0) + part <= left_to_identity
 
     def _use(self, pending: Pending, part: int) -> None:
-        account = pending.account
+        account, used = pending.account, self._used
         for user in ((), account.party, _of_node(account), account[:2], account):
-            self._used[user] += part
-            if not self._used[user]:
-                del self._used[user]
+            if total := used.get(user, 0) + part:
+                used[user] = total
+            else:
+                del used[user]
         self.total_bytes += len(pending.raw) if part > 0 else -len(pending.raw)
         self.total_work += pending.work if part > 0 else -pending.work
 
 
-def _of_node(account: Account) -> Account:
+def _of_node(account: Account) -> Hashable:
     """Returns the key under which a party's use of the pool through one node is counted."""
-    return account._replace(member=None)
+    return account.party, None, account.through

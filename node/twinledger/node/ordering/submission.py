@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
-from typing import Final, cast
+from typing import Final, NamedTuple, cast
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import IdentityRecord
@@ -42,7 +42,7 @@ _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Settled:
     """A transaction whose id was consumed in an executed block.
 
@@ -73,6 +73,14 @@ class Waiting:
 
 Outcome = Settled | Expired | LedgerError
 SubmissionStatus = Settled | Expired | Waiting
+_WAITING: Final = Waiting()
+
+
+class _NextBlock(NamedTuple):
+    """The time and the limits by which the next block would judge transactions."""
+
+    time_us: int
+    limits: Limits
 
 
 @dataclass(slots=True, kw_only=True)
@@ -109,7 +117,9 @@ class Submission:
         To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
         yields to the event loop. Bytes that do not parse get an empty id.
         """
-        statuses = [self._submit_one(prepared) for prepared in await self._prepared(raws, caller)]
+        prepared = await self._prepared(raws, caller)
+        block = self._next_block()
+        statuses = [self._submit_one(each, block) for each in prepared]
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             raw
@@ -139,11 +149,12 @@ class Submission:
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.feed.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
+        block = self._next_block()
         async for position, item in in_pieces(enumerate(prepared)):
             try:
                 transaction = _parsed(item)
                 if self.status(transaction.id) is None:
-                    self._add(transaction, self._check(transaction), follower)
+                    self._add(transaction, self._check(transaction, block), follower)
             except LedgerError as error:
                 refusals.append((position, error.with_traceback(None)))
         self.preparation.forget(raws[position] for position, _ in refusals)
@@ -166,7 +177,7 @@ class Submission:
         if location is not None:
             return location
         if waits:
-            return Waiting()
+            return _WAITING
         return Expired() if transaction_id in self._expired else None
 
     def authors(self, transaction_id: TransactionId) -> tuple[IdentityName, ...]:
@@ -217,9 +228,10 @@ class Submission:
     async def recheck_refused(self, refused: Sequence[Pending]) -> None:
         """Gives up on the transactions that the leader refused and that now fail our checks too."""
         prepared = await self._prepared([pending.raw for pending in refused], _REFUSED)
+        block = self._next_block()
         async for pending, item in in_pieces(zip(refused, prepared, strict=True)):
             try:
-                self._check(_parsed(item))
+                self._check(_parsed(item), block)
             except LedgerError as error:
                 self.preparation.forget([pending.raw])
                 if pending.id in self.pool:
@@ -229,27 +241,29 @@ class Submission:
         # Keep the handles until all are done: large transactions evict each other from the cache,
         # and the event loop must not block on a thread.
         begun = self.preparation.start(raws, caller)
-        with self.preparation.awaited(begun):
-            for future, _ in begun:
-                if not future.done():
-                    # Other callers and execution may wait for it too, so do not cancel it.
-                    await asyncio.shield(asyncio.wrap_future(future))
+        futures = [each for each in dict.fromkeys(each for each, _ in begun) if not each.done()]
+        if futures:
+            with self.preparation.awaited(begun):
+                for future in reversed(futures):  # the last first, to be woken only once
+                    if not future.done():
+                        # Other callers and execution may wait for it too, so do not cancel it.
+                        await asyncio.shield(asyncio.wrap_future(future))
         return [future.result()[position] for future, position in begun]
 
     def _submit_one(
-        self, prepared: Prepared
+        self, prepared: Prepared, block: _NextBlock
     ) -> tuple[TransactionId, SubmissionStatus | Location | LedgerError]:
         try:
             transaction = _parsed(prepared)
             status = self.status(transaction.id)
             if status is None:
-                status = self._admit(transaction)
+                status = self._admit(transaction, block)
         except LedgerError as error:
             transaction_id = prepared.transaction.id if prepared.transaction else TransactionId(b"")
             return transaction_id, error.with_traceback(None)
         return transaction.id, status
 
-    def _admit(self, transaction: Transaction) -> Waiting | Expired:
+    def _admit(self, transaction: Transaction, block: _NextBlock) -> Waiting | Expired:
         """Admits a transaction that is in no block, unless it has expired by block time.
 
         A client that sent it to another node earlier can be sure of its expiry only by block time.
@@ -261,17 +275,20 @@ class Submission:
         refusal = self.refusing()
         if refusal is not None:
             raise refusal
-        self._add(transaction, self._check(transaction))
-        return Waiting()
+        self._add(transaction, self._check(transaction, block))
+        return _WAITING
 
-    def _check(self, transaction: Transaction) -> IdentityRecord:
-        """Raises if the transaction would not count in a block now; returns its first author."""
+    def _next_block(self) -> _NextBlock:
         replica = self.proposer.replica
         # A leader may date its blocks by another node's clock, minutes behind its own time.
         next_us = replica.block_time_us() if replica.leads else None
-        latest = max(next_us or replica.clock.now_us(), self.block_time_us)
-        check_time(transaction, latest, self.limits())
-        return check_signers(transaction, self.chain, latest)[0]
+        return _NextBlock(next_us or replica.clock.now_us(), self.limits())
+
+    def _check(self, transaction: Transaction, block: _NextBlock) -> IdentityRecord:
+        """Raises if the transaction would not count in a block now; returns its first author."""
+        latest = max(block.time_us, self.block_time_us)
+        check_time(transaction, latest, block.limits)
+        return check_signers(transaction, self.chain.newest, latest)[0]
 
     def _add(
         self, transaction: Transaction, author: IdentityRecord, follower: NodeId | None = None

@@ -59,8 +59,12 @@ class Turns(Generic[Item]):
 
     def add(self, account: Account, item: Item) -> None:
         """Queues an item behind the others of its member."""
-        party = self._parties.setdefault(account.party, _Queue(self._turn))
-        member = party.waiting.setdefault(account.member, _Queue(self._turn))
+        party = self._parties.get(account.party)
+        if party is None:
+            party = self._parties[account.party] = _Queue(self._turn)
+        member = party.waiting.get(account.member)
+        if member is None:
+            member = party.waiting[account.member] = _Queue(self._turn)
         member.waiting[item] = None
 
     def put_back(

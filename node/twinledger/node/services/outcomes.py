@@ -54,11 +54,13 @@ class Outcomes:
         self, submission: Submission, raws: Sequence[bytes], first: int, wait_for: int
     ) -> None:
         """Submits transactions whose sequence numbers begin at `first`."""
+        if len(raws) <= PIECE:
+            await self._submit_some(submission, raws, first, wait_for)
+            return
         with submission.preparing(raws, self._caller):
             for begin in range(0, len(raws), PIECE):
-                await self._submit_some(
-                    submission, raws[begin : begin + PIECE], first + begin, wait_for
-                )
+                piece = raws[begin : begin + PIECE]
+                await self._submit_some(submission, piece, first + begin, wait_for)
                 await asyncio.sleep(0)
 
     async def _submit_some(
@@ -83,7 +85,8 @@ class Outcomes:
                 ) from error
             for (sequence, transaction_id, _), settled in zip(in_blocks, outcomes, strict=True):
                 self._deliver((sequence, transaction_id, settled), wait_for)
-        self._changed.set()
+        if self._results:
+            self._changed.set()
 
     def refuse(self, first: int, count: int, error: LedgerError) -> None:
         """Records that transactions were refused without being parsed."""

@@ -5,6 +5,6 @@ results. State kinds and their indexes come from ``twins.state_kinds``.
 
 Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
 (applying blocks, pruning), ``changed_records`` (for mirrors), ``past`` (earlier heights),
-``proofs``, ``set_changes`` (the changes of the witness set) and ``record_names`` (descriptions of
-records, for audits).
+``newest`` (a cache for admission), ``proofs``, ``set_changes`` (the changes of the witness set) and
+``record_names`` (descriptions of records, for audits).
 """

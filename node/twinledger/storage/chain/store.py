@@ -26,6 +26,7 @@ from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate
 from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
+from twinledger.storage.chain.newest import NewestState
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -113,6 +114,8 @@ class ChainStore(ChainReader):
         self._pages = PageCache()
         super().__init__(database, bodies, self._pages)
         self._database = database
+        self.newest = NewestState(self)
+        """The same state, for the records that admission reads again and again."""
         self._kept_heights = kept_heights
         self._kept_changes_bytes = kept_changes_bytes
         self.check_read = check_read
@@ -208,7 +211,8 @@ class ChainStore(ChainReader):
             header.height == 0 or header.parent_hash == self._head, "each block follows its parent"
         )
         oldest = next_oldest(self._oldest, header.height, self._kept_heights, certified_height)
-        self._database.write(self._changes(execution, oldest), sync=False)
+        with self.newest.changing():
+            self._database.write(self._changes(execution, oldest), sync=False)
         self._applied, self._head, self._oldest = header.height, execution.header_hash, oldest
         self._keep_pages(execution.tree)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -40,7 +41,7 @@ class Town:
         raise NotImplementedError  # the authenticator looks nobody up by prefix
 
     def authenticator(self) -> Authenticator:
-        chain: Any = self
+        chain: Any = SimpleNamespace(newest=self)
         rates = Rates(lambda: self.now_us / 1e6)
         clock = Clock(lambda: self.now_us, lambda: self.running_us)
         return Authenticator(chain, bytes(32), "utility-1", "utility", clock, rates)
