@@ -10,6 +10,7 @@ from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import IdentityName
 from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import Author
 
@@ -36,20 +37,31 @@ def check_time(transaction: Transaction, time_us: int, limits: Limits) -> None:
 
 
 def check_signers(
-    transaction: Transaction, state: StateView, time_us: int
+    transaction: Transaction,
+    state: StateView,
+    time_us: int,
+    known: dict[IdentityName, IdentityRecord] | None = None,
 ) -> tuple[IdentityRecord, ...]:
     """Returns every author's record, after checking that the author may sign now.
+
+    `known` holds records that were already read from this state, and gains those that are read.
 
     Raises:
         LedgerError: UNKNOWN_SIGNER, IDENTITY_REVOKED or IDENTITY_NOT_VALID.
     """
-    return tuple([_check_signer(author, state, time_us) for author in transaction.authors])
+    records = {} if known is None else known
+    return tuple([_check_signer(each, state, time_us, records) for each in transaction.authors])
 
 
-def _check_signer(author: Author, state: StateView, time_us: int) -> IdentityRecord:
-    record = find_identity(state, author.identity)
+def _check_signer(
+    author: Author, state: StateView, time_us: int, known: dict[IdentityName, IdentityRecord]
+) -> IdentityRecord:
+    record = known.get(author.identity)
     if record is None:
-        raise LedgerError(Code.UNKNOWN_SIGNER, author.identity)
+        record = find_identity(state, author.identity)
+        if record is None:
+            raise LedgerError(Code.UNKNOWN_SIGNER, author.identity)
+        known[author.identity] = record
     if record.public_key != author.public_key or record.suite != author.suite:
         raise LedgerError(Code.UNKNOWN_SIGNER, f"{author.identity} has another key")
     if record.revoked:

@@ -9,7 +9,7 @@ from reading this node's own state.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, ParamSpec, TypeVar
+from typing import Final, TypeVar, TypeVarTuple
 
 from twinledger.execution.results import JudgedState
 from twinledger.ledger.catalogue import REJECTIONS
@@ -17,13 +17,13 @@ from twinledger.ledger.catalogue.recovery import RECOVERY
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 
-P = ParamSpec("P")
+Arguments = TypeVarTuple("Arguments")
 T = TypeVar("T")
 
 _REFUSALS: Final = REJECTIONS | RECOVERY.keys()
 
 
-def attempt(judge: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | LedgerError:
+def attempt(judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
     """Calls a function and returns its result, or the refusal that it raised.
 
     Any other exception becomes the cause of an EXECUTION_FAULT: this program did not foresee the
@@ -34,7 +34,7 @@ def attempt(judge: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | Led
         MemoryError: this node has too little memory, and others may have enough.
     """
     try:
-        return judge(*args, **kwargs)
+        return judge(*args)
     except MemoryError:
         raise
     except Exception as error:  # noqa: BLE001 - it goes on as a refusal
@@ -61,13 +61,13 @@ class OwnState:
         self._reader = reader
         self._failure: Exception | None = None
 
-    def attempt(self, judge: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | LedgerError:
+    def attempt(self, judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
         """Calls a function that reads this state, as the module's `attempt` does.
 
         Raises:
             Exception: also any exception from reading the state, even if the function caught it.
         """
-        result = attempt(judge, *args, **kwargs)
+        result = attempt(judge, *args)
         if self._failure is not None:
             raise self._failure
         return result

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
@@ -13,13 +11,13 @@ from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import (
-    NOT_CONSUMED,
+    NOT_CONSUMED_BYTES,
     Event,
     Outcome,
-    Receipt,
     Refusal,
+    encode_receipt,
     stored_detail,
 )
 from twinledger.ledger.state import Overlay
@@ -53,12 +51,14 @@ class BlockJudge:
         self._chain_id = chain_id
         self._agreed = agreed
         self._used: set[TransactionId] = set()
+        self._identities: dict[IdentityName, IdentityRecord] = {}
+        """The authors' records in `draft`. An operation that may end a key empties it."""
 
     def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
-        self.receipts.append(self._receipt_of(len(self.receipts), prepared).encode())
+        self.receipts.append(self._receipt_of(len(self.receipts), prepared))
 
-    def _receipt_of(self, index: int, prepared: Prepared) -> Receipt:
+    def _receipt_of(self, index: int, prepared: Prepared) -> bytes:
         transaction = prepared.transaction
         if transaction is None:
             return self._not_consumed(index, b"", prepared.error or LedgerError(Code.MALFORMED))
@@ -75,7 +75,7 @@ class BlockJudge:
         """Runs the checks before the operations. A failure here leaves the id unused."""
         check_chain(transaction, self._chain_id)
         check_time(transaction, self._time_us, self._agreed.limits)
-        authors = check_signers(transaction, self.draft, self._time_us)
+        authors = check_signers(transaction, self.draft, self._time_us, self._identities)
         if prepared_error is not None:
             raise prepared_error  # the result of verifying the signatures
         if transaction.id in self._used or self._state.seen(transaction.id):
@@ -84,7 +84,7 @@ class BlockJudge:
 
     def _execute(
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
-    ) -> Receipt:
+    ) -> bytes:
         """Applies all operations or none: they work on an overlay that is dropped if one fails."""
         draft = Overlay(self.draft)
         events: list[Event] = []
@@ -93,10 +93,12 @@ class BlockJudge:
             self.note_fault(transaction.id, error)
             author, detail = authors[0].identity, stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, len(events), author, detail))
-            return Receipt(transaction.id, Outcome.REJECTED, ())
+            return encode_receipt(transaction.id, Outcome.REJECTED, [])
         self.draft.merge(draft)
-        self.updates += _updates(index, events)
-        return Receipt(transaction.id, Outcome.COMMITTED, tuple(events))
+        for position, event in enumerate(events):
+            if event.version > 0:  # only twins have versions
+                self.updates.append(Update(TwinId(event.subject), event.version, index, position))
+        return encode_receipt(transaction.id, Outcome.COMMITTED, events)
 
     def _apply(
         self,
@@ -112,34 +114,28 @@ class BlockJudge:
             if authors_may_differ:
                 authors = check_signers(transaction, draft, self._time_us)
             context = Context(
-                chain_id=self._chain_id,
-                agreed=self._agreed,
-                height=self._height,
-                time_us=self._time_us,
-                transaction_id=transaction.id,
-                salt=transaction.salt,
-                authors=authors,
-                transaction_index=index,
-                operation_index=operation_index,
+                self._chain_id,
+                self._agreed,
+                self._height,
+                self._time_us,
+                transaction.id,
+                transaction.salt,
+                authors,
+                index,
+                operation_index,
             )
             events.append(kind.apply(draft, operation, context))
             authors_may_differ = kind.may_end_keys
+            if authors_may_differ:
+                self._identities.clear()
 
-    def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> Receipt:
+    def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> bytes:
         """Records the code alone: a leader can fill a block with tiny transactions that fail."""
         self.note_fault(transaction_id, error)
         self.refusals.append(Refusal(index, error.code.value, None))
-        return NOT_CONSUMED
+        return NOT_CONSUMED_BYTES
 
     def note_fault(self, transaction_id: bytes, error: LedgerError) -> None:
         """Records a refusal for the node's log if this program did not foresee it."""
         if error.code is Code.EXECUTION_FAULT:
             self.faults.append(Fault(transaction_id, error))
-
-
-def _updates(index: int, events: Iterable[Event]) -> list[Update]:
-    return [
-        Update(TwinId(event.subject), event.version, index, operation_index)
-        for operation_index, event in enumerate(events)
-        if event.version > 0  # only twins have versions
-    ]

@@ -6,17 +6,15 @@ threads before the block is executed, or at admission long before there is a blo
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from typing import Final
 
 from twinledger.execution.checks import check_chain
 from twinledger.execution.faults import attempt
 from twinledger.execution.transaction import Transaction, check_signatures, parse
-from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 
 
-@dataclass(frozen=True, slots=True)
 class Prepared:
     """A transaction with the result of checking its form, its chain and its signatures.
 
@@ -27,10 +25,15 @@ class Prepared:
         limits: The limits under which it was checked.
     """
 
-    raw: bytes
-    transaction: Transaction | None
-    error: LedgerError | None
-    limits: Limits
+    __slots__ = ("error", "limits", "raw", "transaction")
+
+    def __init__(
+        self, raw: bytes, transaction: Transaction | None, error: LedgerError | None, limits: Limits
+    ) -> None:
+        self.raw: Final = raw
+        self.transaction: Final = transaction
+        self.error: Final = error
+        self.limits: Final = limits
 
 
 def prepare(raw: bytes, limits: Limits, chain_id: bytes) -> Prepared:
@@ -53,7 +56,7 @@ def _without_traceback(error: LedgerError) -> LedgerError:
 def read_transaction(raw: bytes, limits: Limits) -> Transaction:
     """Parses a transaction; raises TOO_LARGE if its work exceeds that of a whole block."""
     transaction = parse(raw, limits)
-    work = work_of(transaction)
+    work = transaction.work
     if work > limits.max_block_work:
         raise LedgerError(Code.TOO_LARGE, f"work of {work}, a block has {limits.max_block_work}")
     return transaction

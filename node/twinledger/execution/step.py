@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
-from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration
 from twinledger.consortium.configuration import CONFIGURATION_KEY, with_votes
@@ -27,14 +26,11 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.receipt import NOT_CONSUMED
+from twinledger.ledger.receipt import NOT_CONSUMED_BYTES
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
-
-_NO_ROOM: Final = NOT_CONSUMED.encode()
-"""The receipt of a transaction that the block had no room for."""
 
 
 def limits_of(state: StateView) -> Limits:
@@ -88,7 +84,7 @@ def _fitting(
     block: Block, prepared: Iterable[Prepared], limits: Limits, chain_id: bytes
 ) -> list[Prepared]:
     """Returns the transactions that the limits have room for, prepared under these limits."""
-    ready = {each.raw: each for each in prepared if each.limits == limits}
+    ready = {each.raw: each for each in prepared if each.limits is limits or each.limits == limits}
     candidates = [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
     return candidates[: count_within_work([each.transaction for each in candidates], limits)]
 
@@ -143,7 +139,7 @@ def _seal(
     """Derives the header, and returns it with everything that the block changed."""
     transactions = block.body.transactions
     left_over = transactions[len(judge.receipts) :]
-    receipts = tuple(judge.receipts + [_NO_ROOM] * len(left_over))
+    receipts = tuple(judge.receipts + [NOT_CONSUMED_BYTES] * len(left_over))
     consortium = judge.draft.changed(CONSORTIUM_KEY)
     header = BlockHeader(
         height=parent.height + 1,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from twinledger.ledger import keys, names
 from twinledger.ledger.errors import Code, LedgerError
@@ -18,11 +19,11 @@ from twinledger.ledger.transaction import (
 )
 from twinledger.ledger.trees.signed_group import is_group_signature
 from twinledger.ledger.wire import read_message
-from twinledger.twins.operations.registry import ParsedOperation, read_operation
-from twinledger.v1 import operation_pb2, transaction_pb2
+from twinledger.twins.operations.registry import ParsedOperation, read_operation, work_of_operations
+from twinledger.v1 import transaction_pb2
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True)
 class Transaction:
     """A well-formed transaction. Its signatures may still be wrong.
 
@@ -36,17 +37,43 @@ class Transaction:
         expires_at_us: The last block time at which it may be executed.
         salt: 16 random bytes.
         operations: The parsed operations, in order.
+        work: The most that executing it costs (``execution.work``).
     """
 
-    id: TransactionId
-    raw: bytes
-    body: bytes
-    chain_id: bytes
-    authors: tuple[Author, ...]
-    signatures: tuple[bytes, ...]
-    expires_at_us: int
-    salt: bytes
-    operations: tuple[ParsedOperation, ...]
+    id: Final[TransactionId]
+    raw: Final[bytes]
+    body: Final[bytes]
+    chain_id: Final[bytes]
+    authors: Final[tuple[Author, ...]]
+    signatures: Final[tuple[bytes, ...]]
+    expires_at_us: Final[int]
+    salt: Final[bytes]
+    operations: Final[tuple[ParsedOperation, ...]]
+    work: Final[int]
+
+    def __init__(
+        self,
+        id: TransactionId,  # noqa: A002 - the name of the field
+        raw: bytes,
+        body: bytes,
+        chain_id: bytes,
+        authors: tuple[Author, ...],
+        signatures: tuple[bytes, ...],
+        expires_at_us: int,
+        salt: bytes,
+        operations: tuple[ParsedOperation, ...],
+        work: int,
+    ) -> None:
+        self.id = id
+        self.raw = raw
+        self.body = body
+        self.chain_id = chain_id
+        self.authors = authors
+        self.signatures = signatures
+        self.expires_at_us = expires_at_us
+        self.salt = salt
+        self.operations = operations
+        self.work = work
 
 
 def parse(raw: bytes, limits: Limits) -> Transaction:
@@ -58,17 +85,24 @@ def parse(raw: bytes, limits: Limits) -> Transaction:
     if len(raw) > limits.max_transaction_bytes:
         raise LedgerError(Code.TOO_LARGE, f"{len(raw)} of {limits.max_transaction_bytes} bytes")
     signed = read_message(transaction_pb2.SignedTransaction, raw)
-    body = read_message(transaction_pb2.TransactionBody, signed.body)
+    encoded = signed.body  # each access to a field copies it
+    body = read_message(transaction_pb2.TransactionBody, encoded)
+    chain_id = _sized(body.chain_id, CHAIN_ID_SIZE, "chain_id")
+    authors = _read_authors(body.authors[:], limits)
+    signatures = _read_signatures(signed.signatures[:], len(authors))
+    salt = _sized(body.salt, SALT_SIZE, "salt")
+    operations = _read_operations(body, limits)
     return Transaction(
-        id=transaction_id(signed.body),
-        raw=raw,
-        body=signed.body,
-        chain_id=_sized(body.chain_id, CHAIN_ID_SIZE, "chain_id"),
-        authors=(authors := _read_authors(body.authors, limits)),
-        signatures=_read_signatures(signed.signatures, len(authors)),
-        expires_at_us=body.expires_at_us,
-        salt=_sized(body.salt, SALT_SIZE, "salt"),
-        operations=_read_operations(body, limits),
+        transaction_id(encoded),
+        raw,
+        encoded,
+        chain_id,
+        authors,
+        signatures,
+        body.expires_at_us,
+        salt,
+        operations,
+        work_of_operations(operations, len(authors)),
     )
 
 
@@ -118,15 +152,14 @@ def _read_operations(
         raise LedgerError(Code.NO_OPERATIONS)
     if len(messages) > limits.max_operations:
         raise LedgerError(Code.TOO_MANY_OPERATIONS, f"at most {limits.max_operations}")
-    return tuple([_read_numbered(i, message, limits) for i, message in enumerate(messages)])
-
-
-def _read_numbered(index: int, message: operation_pb2.Operation, limits: Limits) -> ParsedOperation:
+    parsed: list[ParsedOperation] = []
     try:
-        return read_operation(message, limits)
+        for message in messages[:]:
+            parsed.append(read_operation(message, limits))  # noqa: PERF401 - errors need the count
     except LedgerError as error:
-        detail = f"in operation {index}" + (f", {error.detail}" if error.detail else "")
+        detail = f"in operation {len(parsed)}" + (f", {error.detail}" if error.detail else "")
         raise LedgerError(error.code, detail) from None
+    return tuple(parsed)
 
 
 def check_signatures(transaction: Transaction) -> None:

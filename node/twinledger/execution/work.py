@@ -13,12 +13,6 @@ from collections.abc import Iterable
 
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.limits import Limits
-from twinledger.twins.operations.registry import work_of_operations
-
-
-def work_of(transaction: Transaction) -> int:
-    """Returns the most that executing a transaction costs."""
-    return work_of_operations(transaction.operations, len(transaction.authors))
 
 
 def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:
@@ -37,7 +31,7 @@ def count_within_work(transactions: Iterable[Transaction | None], limits: Limits
     """Returns how many fit a block's work limit. None is a malformed one, which costs nothing."""
     count = work = 0
     for transaction in transactions:
-        work += work_of(transaction) if transaction is not None else 0
+        work += transaction.work if transaction is not None else 0
         if work > limits.max_block_work:
             break
         count += 1

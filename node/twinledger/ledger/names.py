@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
-from typing import NewType
+from typing import Final, NewType
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
@@ -20,14 +20,14 @@ IdentityName = NewType("IdentityName", str)
 PropertyPath = NewType("PropertyPath", str)
 RelationshipName = NewType("RelationshipName", str)
 
-_TWIN_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
+_TWIN_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
 _MODEL = re.compile(r"[ -~]{0,128}")
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
 IDENTITY_PATTERN = r"[A-Za-z0-9._-]{1,64}/[A-Za-z0-9._-]{1,64}"
-_IDENTITY = re.compile(IDENTITY_PATTERN)
+_IDENTITY: Final = re.compile(IDENTITY_PATTERN)
 SEGMENT_LENGTH_MAX = 64
 _SEGMENT = rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}"
-_PATH = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
+_PATH: Final = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
 _RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?")
 """The part before a dot names a component of the twin's model."""
 

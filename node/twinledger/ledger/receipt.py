@@ -16,7 +16,7 @@ from twinledger.ledger.canonical import CanonicalValue, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
-FORMAT = 1
+FORMAT: Final = 1
 NO_OPERATION = -1
 """The stored operation number of a refusal in which no operation failed."""
 DETAIL_LENGTH_MAX: Final = 400
@@ -104,8 +104,7 @@ class Receipt:
 
     def encode(self) -> bytes:
         """Returns the canonical receipt."""
-        events: CanonicalValue = [[str(e.kind), e.subject, e.version] for e in self.events]
-        return encode([FORMAT, self.transaction_id, str(self.outcome), events])
+        return encode_receipt(self.transaction_id, self.outcome, list(self.events))
 
     @classmethod
     def decode(cls, raw: bytes) -> Receipt:
@@ -115,19 +114,33 @@ class Receipt:
             LedgerError: MALFORMED.
         """
         fields = decode(raw)
-        if _kinds(fields) != [int, bytes, str, list]:
+        if not isinstance(fields, list) or len(fields) != _RECEIPT_FIELDS:
             raise LedgerError(Code.MALFORMED, "it is no receipt")
-        version, transaction_id, outcome, events = cast("list[Any]", fields)
+        version, transaction_id, name, events = fields
+        if not (
+            type(version) is int
+            and isinstance(transaction_id, bytes)
+            and isinstance(name, str)
+            and isinstance(events, list)
+        ):
+            raise LedgerError(Code.MALFORMED, "it is no receipt")
         if version != FORMAT:
             raise LedgerError(Code.MALFORMED, f"receipt format {version} is unknown")
-        if outcome not in _OUTCOMES:
+        outcome = _OUTCOMES.get(name)
+        if outcome is None:
             raise LedgerError(Code.MALFORMED, "a receipt has an unknown outcome")
-        events = tuple([_decode_event(event) for event in events])
-        return cls(transaction_id, Outcome(outcome), events)
+        return cls(transaction_id, outcome, tuple([_decode_event(event) for event in events]))
+
+
+def encode_receipt(transaction_id: bytes, outcome: Outcome, events: list[Event]) -> bytes:
+    """Returns the canonical receipt with these fields."""
+    items: CanonicalValue = [[str(each.kind), each.subject, each.version] for each in events]
+    return encode([FORMAT, transaction_id, str(outcome), items])
 
 
 NOT_CONSUMED: Final = Receipt(b"", Outcome.NOT_CONSUMED, ())
 """The receipt of every transaction that did not use up its id."""
+NOT_CONSUMED_BYTES: Final = NOT_CONSUMED.encode()
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,12 +213,14 @@ def _decode_refusal(item: CanonicalValue) -> Refusal:
 
 
 def _decode_event(event: CanonicalValue) -> Event:
-    if _kinds(event) != [str, str, int]:
-        raise LedgerError(Code.MALFORMED, "a receipt's event is malformed")
-    kind, subject, version = cast("list[Any]", event)
-    if kind not in _EVENT_KINDS:
-        raise LedgerError(Code.MALFORMED, "a receipt's event is of an unknown kind")
-    return Event(EventKind(kind), subject, version)
+    if isinstance(event, list) and len(event) == _EVENT_FIELDS:
+        name, subject, version = event
+        if isinstance(name, str) and isinstance(subject, str) and type(version) is int:
+            kind = _EVENT_KINDS.get(name)
+            if kind is None:
+                raise LedgerError(Code.MALFORMED, "a receipt's event is of an unknown kind")
+            return Event(kind, subject, version)
+    raise LedgerError(Code.MALFORMED, "a receipt's event is malformed")
 
 
 def _kinds(value: CanonicalValue) -> list[type]:
@@ -213,7 +228,9 @@ def _kinds(value: CanonicalValue) -> list[type]:
     return [type(item) for item in value] if isinstance(value, list) else []
 
 
-_EVENT_KINDS = frozenset(EventKind)
-_OUTCOMES = frozenset(Outcome)
+_RECEIPT_FIELDS: Final = 4
+_EVENT_FIELDS: Final = 3
+_EVENT_KINDS: Final = {kind.value: kind for kind in EventKind}
+_OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}
 _POSITIONS = range(1 << 32)
 _CODE = re.compile(r"[A-Z0-9_]{1,64}")

@@ -29,16 +29,15 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
     """
     try:
         message = kind.FromString(raw)
-        size = message.ByteSize()  # with the unknown fields
         if not newer:
             message.DiscardUnknownFields()
         written = message.SerializeToString()
+        if written == raw:
+            return message
+        size = kind.FromString(raw).ByteSize()  # with the unknown fields
     except (DecodeError, EncodeError, ValueError, RecursionError):
         # The pure-Python runtime lets UnicodeDecodeError through.
         raise LedgerError(Code.MALFORMED, f"it is no {kind.DESCRIPTOR.name}") from None
     if len(written) != size:
         raise LedgerError(Code.UNKNOWN_FIELD, f"in {kind.DESCRIPTOR.name}")
-    if written != raw:
-        detail = f"a {kind.DESCRIPTOR.name} is not canonically encoded"
-        raise LedgerError(Code.MALFORMED, detail)
-    return message
+    raise LedgerError(Code.MALFORMED, f"a {kind.DESCRIPTOR.name} is not canonically encoded")

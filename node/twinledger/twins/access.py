@@ -35,7 +35,7 @@ from twinledger.twins.access_rules import (
     in_force,
     subjects_of,
 )
-from twinledger.twins.policy import Policy
+from twinledger.twins.policy import NO_POLICY, Policy
 
 KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})
 """The roles that may create their member's twins, and accept twins from another member."""
@@ -68,12 +68,11 @@ class Decision:
     rule: Rule | None = None
 
 
-_CLOSED = Decision(False, Ground.CLOSED)
-_OWNER_ADMIN = Decision(True, Ground.OWNER_ADMIN)
-_READS_ALL = Decision(True, Ground.READS_ALL)
+_CLOSED: Final = Decision(False, Ground.CLOSED)
+_OWNER_ADMIN: Final = Decision(True, Ground.OWNER_ADMIN)
+_READS_ALL: Final = Decision(True, Ground.READS_ALL)
 
 
-@dataclass(frozen=True, slots=True)
 class Access:
     """The access rules of one twin at one time.
 
@@ -83,28 +82,28 @@ class Access:
         time_us: The block time against which expiries are checked.
     """
 
-    owner: MemberName
-    policy: Policy
-    time_us: int
+    __slots__ = ("owner", "policy", "time_us")
+
+    def __init__(self, owner: MemberName, policy: Policy, time_us: int) -> None:
+        self.owner: Final = owner
+        self.policy: Final = policy
+        self.time_us: Final = time_us
 
     def decide(self, caller: IdentityRecord, permission: Permission, path: str) -> Decision:
-        """Decides whether an identity has a permission at a path, which may be any text."""
-        if (
-            permission in _OWNER_ADMIN_KEEPS
-            and caller.role is Role.ADMIN
-            and caller.member == self.owner
-        ):
+        """Decides whether an identity has one permission at a path, which may be any text."""
+        role = caller.role
+        if role is Role.ADMIN and permission in _OWNER_ADMIN_KEEPS and caller.member == self.owner:
             return _OWNER_ADMIN
-        if permission is Permission.READ and caller.role in READ_ALL:
+        if permission is Permission.READ and role in READ_ALL:
             return _READS_ALL
-        subjects = subjects_of(caller.identity, caller.role)
-        deciding = self.policy.deciding(subjects, permission, path, self.time_us)
-        if deciding is not None:
-            return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
-        for rule in default_rules(self.owner):
-            if permission in rule.permissions and rule.subject.text in subjects:
-                return Decision(True, Ground.DEFAULT, rule)
-        return _CLOSED
+        if self.policy is not NO_POLICY:
+            subjects = subjects_of(caller.identity, role)
+            deciding = self.policy.deciding(subjects, permission, path, self.time_us)
+            if deciding is not None:
+                return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
+        if caller.member != self.owner:
+            return _CLOSED
+        return _default_decision(self.owner, role, permission)
 
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
         """Yields every sign-off that applies at these paths; deeper ones add to those above."""
@@ -127,21 +126,22 @@ class Access:
         )
 
 
-@lru_cache(maxsize=1024)
-def default_rules(owner: MemberName) -> tuple[Rule, ...]:
-    """Returns the rules that cover the whole of every twin of a member."""
-    return tuple(
-        Rule(WHOLE_TWIN, Subject.parse(f"member:{owner}:{role}"), Effect.GRANT, permissions)
-        for role, permissions in _DEFAULTS
-    )
+@lru_cache(maxsize=4096)
+def _default_decision(owner: MemberName, role: Role, permission: Permission) -> Decision:
+    """Returns what the default rules decide for an identity of the twin's owner."""
+    permissions = _DEFAULTS.get(role)
+    if permissions is None or permission not in permissions:
+        return _CLOSED
+    subject = Subject.parse(f"member:{owner}:{role.name.lower()}")
+    return Decision(True, Ground.DEFAULT, Rule(WHOLE_TWIN, subject, Effect.GRANT, permissions))
 
 
-_DEFAULTS = (
-    ("admin", ~Permission(0)),
-    ("operator", ~Permission.ADMINISTER),
-    ("device", Permission.READ | Permission.WRITE),
-)
-_OWNER_ADMIN_KEEPS = Permission.ADMINISTER | Permission.READ
+_DEFAULTS: Final = {
+    Role.ADMIN: ~Permission(0),
+    Role.OPERATOR: ~Permission.ADMINISTER,
+    Role.DEVICE: Permission.READ | Permission.WRITE,
+}
+_OWNER_ADMIN_KEEPS: Final = frozenset({Permission.ADMINISTER, Permission.READ})
 
 
 def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:

@@ -84,6 +84,7 @@ class Subject:
         )
 
 
+@lru_cache(maxsize=4096)  # the same few identities sign nearly everything
 def subjects_of(identity: IdentityName, role: Role) -> tuple[str, ...]:
     """Returns the texts of all subjects that match an identity in its role, narrowest first."""
     member, role_name = names.member_of(identity), role.name.lower()

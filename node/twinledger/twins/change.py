@@ -8,15 +8,15 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
-from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.records import TwinRecord, encode_origin
 from twinledger.twins.tree import leaf_salt
 
 
-def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
-    """Returns the origin of the properties and relationships that an operation writes."""
-    return Origin(
+def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:
+    """Returns the origin of the records that an operation writes, as they contain it."""
+    return encode_origin(
         context.transaction_id,
-        tuple([author.identity for author in context.authors]),
+        [author.identity for author in context.authors],
         observed_at_us,
         context.time_us,
         context.height,

@@ -128,9 +128,9 @@ def split_request(raw: bytes) -> tuple[dict[str, Any], bytes]:
     return _fields(raw[: -len(value)] + encode(None)), value
 
 
-def join_request(fields: Mapping[str, Any], origin: Origin, value: bytes) -> bytes:
-    """Returns a request's record, given its origin, its encoded value and its other fields."""
-    ready = {"origin": origin.encode(), "value": value}
+def join_request(fields: Mapping[str, Any], origin: bytes, value: bytes) -> bytes:
+    """Returns a request's record, given its encoded origin and value, and its other fields."""
+    ready = {"origin": origin, "value": value}
     return COMMAND_FORM.join(*[ready.get(key) or encode(fields[key]) for key in COMMAND_FORM.keys])
 
 

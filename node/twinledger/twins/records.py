@@ -26,7 +26,7 @@ from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch
 
-_TWIN = MapForm(
+_TWIN: Final = MapForm(
     history=bytes,
     model=str,
     owner=str,
@@ -37,7 +37,7 @@ _TWIN = MapForm(
     successor=str,
     version=int,
 )
-_ORIGIN = MapForm(
+_ORIGIN: Final = MapForm(
     authors=list,
     block_time=Timestamp,
     height=int,
@@ -45,12 +45,12 @@ _ORIGIN = MapForm(
     observed_at=object,
     transaction=bytes,
 )
-PROPERTY_FORM = MapForm(origin=dict, salt=bytes, value=object)
-RELATIONSHIP_FORM = MapForm(origin=dict, salt=bytes)
-SERIES_FORM = MapForm(
+PROPERTY_FORM: Final = MapForm(origin=dict, salt=bytes, value=object)
+RELATIONSHIP_FORM: Final = MapForm(origin=dict, salt=bytes)
+SERIES_FORM: Final = MapForm(
     count=int, earliest_us=int, latest_us=int, origin=dict, salt=bytes, value=object
 )
-_NUMBER_SIZE = 9
+_NUMBER_SIZE: Final = 9
 """The size of an encoded int or double."""
 
 
@@ -187,14 +187,13 @@ class Origin:
 
     def encode(self) -> bytes:
         """Returns the canonical map."""
-        observed = None if self.observed_at_us is None else Timestamp(self.observed_at_us)
-        return _ORIGIN.encode(
+        return encode_origin(
+            self.transaction_id,
             list(self.authors),
-            Timestamp(self.block_time_us),
+            self.observed_at_us,
+            self.block_time_us,
             self.height,
             self.index,
-            observed,
-            self.transaction_id,
         )
 
     @classmethod
@@ -219,6 +218,21 @@ class Origin:
                 )
             case _:
                 raise LedgerError(Code.DATA_DAMAGED, "the record of an origin")
+
+
+def encode_origin(
+    transaction_id: bytes,
+    authors: list[CanonicalValue],
+    observed_at_us: int | None,
+    block_time_us: int,
+    height: int,
+    index: int,
+) -> bytes:
+    """Returns the canonical map of an `Origin` with these fields."""
+    observed = None if observed_at_us is None else Timestamp(observed_at_us)
+    return _ORIGIN.encode(
+        authors, Timestamp(block_time_us), height, index, observed, transaction_id
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,12 +21,7 @@ def twin_key(twin_id: TwinId) -> bytes:
 
 def property_key(twin_id: TwinId, section: Section, path: str) -> bytes:
     """Returns the state key of a property."""
-    return f"property/{twin_id}/{section.value}/{path}".encode()
-
-
-def property_leaf_key(section: Section, path: str) -> bytes:
-    """Returns the key of a property in its twin's tree."""
-    return f"{section.value}/{path}".encode()
+    return f"property/{twin_id}/{section}/{path}".encode()
 
 
 def relationship_key(twin_id: TwinId, name: RelationshipName, target_id: TwinId) -> bytes:

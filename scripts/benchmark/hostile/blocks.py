@@ -37,7 +37,6 @@ from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
 from twinledger.execution.step import step
 from twinledger.execution.transaction import parse
-from twinledger.execution.work import work_of
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
@@ -480,7 +479,7 @@ def _full_block(chain: Chain, attack: Attack) -> list[bytes]:
     for number in range(limits.max_block_transactions):
         operations, authors = attack.operations(number), attack.authors(number)
         raw = _signed(chain, operations, authors, number)
-        size, work = size + len(raw), work + work_of(parse(raw, limits))
+        size, work = size + len(raw), work + parse(raw, limits).work
         if size > limits.max_block_bytes or work > limits.max_block_work:
             break
         transactions.append(raw)

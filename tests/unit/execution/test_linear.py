@@ -28,7 +28,6 @@ from tests.unit.ledger.wire import (
 from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
 from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.execution.transaction import parse
-from twinledger.execution.work import work_of
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
@@ -179,7 +178,7 @@ def test_checking_a_long_list_takes_few_more_steps_for_its_work_than_plain_updat
     def steps_for_work(*operations: Operation) -> float:
         raw = chain.sign(*operations)
         assert not chain.execute(chain.payload(raw)).refusals
-        work = work_of(parse(raw, DEFAULT_LIMITS))
+        work = parse(raw, DEFAULT_LIMITS).work
         return steps(lambda: chain.execute(chain.payload(raw))) / work
 
     plain = steps_for_work(*[update("t", set_("x", 1))] * 50)

@@ -9,14 +9,13 @@ from tests.unit.execution.chain import MAKER, UTILITY, Chain
 from tests.unit.ledger.wire import admit, create, set_, update
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
-from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
 from twinledger.ledger.roles import Role
 from twinledger.twins.operations import registry
 from twinledger.twins.operations.registry import KINDS
 
-CREATES_A_TWIN = work_of(parse(Chain().sign(create("a")), DEFAULT_LIMITS))
+CREATES_A_TWIN = parse(Chain().sign(create("a")), DEFAULT_LIMITS).work
 BYTES = len(Chain().sign(create("a")))
 
 ROOM_FOR_TWO = {
@@ -64,7 +63,7 @@ def test_a_transaction_that_is_too_large_by_now_keeps_none_after_it_out():
 def test_a_transaction_that_no_block_has_room_for_is_refused():
     chain = Chain()
     raw = chain.sign(update("a", *[set_(f"p{number}", 1) for number in range(100)]))
-    work = work_of(parse(raw, DEFAULT_LIMITS))
+    work = parse(raw, DEFAULT_LIMITS).work
     for most, code in ((work, None), (work - 1, Code.TOO_LARGE)):
         limits = replace(DEFAULT_LIMITS, max_block_work=most)
         error = prepare(raw, limits, chain.genesis.chain_id).error
@@ -87,6 +86,6 @@ def test_work_is_what_the_page_of_formats_says():
     chain = Chain()
     both = chain.sign(update("a", set_("b", 1), set_("b/c/d", 1)), create("e"), by=[UTILITY, MAKER])
     changes = 2 * 10 + 5 * 2 * (3 + 5)
-    assert work_of(parse(both, DEFAULT_LIMITS)) == 40 + 105 + 40 + 10 * 2 * (1 + 2) + changes
+    assert parse(both, DEFAULT_LIMITS).work == 40 + 105 + 40 + 10 * 2 * (1 + 2) + changes
     admin = admit("utility/b", UTILITY.key.public_key, Role.ADMIN)
-    assert work_of(parse(chain.sign(admin), DEFAULT_LIMITS)) == 40 + 40 + 10 * 2 + 3_000
+    assert parse(chain.sign(admin), DEFAULT_LIMITS).work == 40 + 40 + 10 * 2 + 3_000

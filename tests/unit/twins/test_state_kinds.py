@@ -46,7 +46,7 @@ from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.install import install_chain
 from twinledger.twins import state_kinds
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.commands import load_list
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
@@ -89,7 +89,7 @@ NOTE_WORDS = LeafWords(
 
 def write_notes(state: StateDraft, operation: Any, context: Context) -> Event:
     """Replaces the effect of an update: each change writes a note, or deletes it if it is empty."""
-    origin = origin_of_write(context, None).encode()
+    origin = encoded_origin(context, None)
     for change in operation.changes:
         key = f"note/{operation.twin_id}/{change.path}".encode()
         salt = leaf_salt(context.salt, context.operation_index, f"note/{change.path}".encode())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from google.protobuf.message import Message
 
@@ -55,10 +55,8 @@ class OperationKind(Generic[M, V]):
     key_proofs: Callable[[V], Iterable[KeyProof]] | None = None
 
 
-class Context(NamedTuple):
+class Context:
     """The authors of an operation and its position in the chain.
-
-    A tuple, because one is built for every operation and a frozen dataclass is slower to build.
 
     Attributes:
         chain_id: The chain, 32 bytes.
@@ -76,16 +74,43 @@ class Context(NamedTuple):
             the authors only their names, so checks that need more must be left out.
     """
 
-    chain_id: bytes
-    agreed: Consortium
-    height: int
-    time_us: int
-    transaction_id: TransactionId
-    salt: bytes
-    authors: tuple[IdentityRecord, ...]
-    transaction_index: int
-    operation_index: int
-    replayed: bool = False
+    __slots__ = (
+        "agreed",
+        "authors",
+        "chain_id",
+        "height",
+        "operation_index",
+        "replayed",
+        "salt",
+        "time_us",
+        "transaction_id",
+        "transaction_index",
+    )
+
+    def __init__(
+        self,
+        chain_id: bytes,
+        agreed: Consortium,
+        height: int,
+        time_us: int,
+        transaction_id: TransactionId,
+        salt: bytes,
+        authors: tuple[IdentityRecord, ...],
+        transaction_index: int,
+        operation_index: int,
+        *,
+        replayed: bool = False,
+    ) -> None:
+        self.chain_id: Final = chain_id
+        self.agreed: Final = agreed
+        self.height: Final = height
+        self.time_us: Final = time_us
+        self.transaction_id: Final = transaction_id
+        self.salt: Final = salt
+        self.authors: Final = authors
+        self.transaction_index: Final = transaction_index
+        self.operation_index: Final = operation_index
+        self.replayed: Final = replayed
 
     @property
     def limits(self) -> Limits:

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from twinledger.consensus import Entry
 from twinledger.execution.results import Execution, Parent
 from twinledger.execution.step import limits_of, step
-from twinledger.execution.work import work_of
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.pace import Pace
@@ -66,7 +65,7 @@ class Applier:
         self.before_store(execution)
         self.chain.apply(execution, self.certified_height())
         self.parent = execution.as_parent()
-        work = sum(work_of(each.transaction) for each in prepared if each.transaction is not None)
+        work = sum(each.transaction.work for each in prepared if each.transaction is not None)
         self.pace.executed(work, time.thread_time() - began_s)
         return execution
 

@@ -20,7 +20,6 @@ from twinledger.execution.checks import check_signers, check_time
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
 from twinledger.execution.transaction import Transaction
-from twinledger.execution.work import work_of
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
@@ -299,7 +298,7 @@ class Submission:
         leader from accepting what the others forward, and they would blame the leader.
         """
         party = author.member, author.role is Role.ADMIN
-        account, work = Account(party, author.identity, follower), work_of(transaction)
+        account, work = Account(party, author.identity, follower), transaction.work
         self.pool.add(transaction.id, transaction.raw, transaction.expires_at_us, work, account)
 
     def _give_up(self, pending: Pending, why: str) -> None:

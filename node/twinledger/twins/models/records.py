@@ -49,10 +49,10 @@ def compiled_key(model_id: str) -> bytes:
 
 
 def store_model(
-    state: StateDraft, definition: Definition, compiled: CompiledModel, origin: Origin
+    state: StateDraft, definition: Definition, compiled: CompiledModel, origin: bytes
 ) -> None:
-    """Writes both records of a model."""
-    state.put(model_key(definition.id), _FORM.join(definition.encoded, origin.encode()))
+    """Writes both records of a model. `origin` is encoded."""
+    state.put(model_key(definition.id), _FORM.join(definition.encoded, origin))
     state.put(compiled_key(definition.id), encode(str(compiled.table)))
 
 

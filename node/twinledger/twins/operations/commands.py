@@ -22,7 +22,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
 from twinledger.twins.access_rules import COMMANDS, Permission
-from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.commands import (
     Listed,
     command_key,
@@ -257,7 +257,7 @@ def _store(
 ) -> None:
     leaf_key = command_leaf_key(operation.name, number).encode()
     salt = leaf_salt(context.salt, context.operation_index, leaf_key)
-    origin = origin_of_write(context, operation.observed_at_us)
+    origin = encoded_origin(context, operation.observed_at_us)
     record = join_request(fields | {"salt": salt}, origin, value)
     state.put(command_key(operation.twin_id, operation.name, number), record)
 

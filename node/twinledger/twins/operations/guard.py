@@ -8,7 +8,7 @@ from the twin's records needs `Guard.shows` or `Guard.shows_twin` first.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.kind import Context
@@ -23,19 +23,29 @@ from twinledger.twins.records import TwinRecord
 _LEVEL_WORK: Final = 5
 
 
-class Guard(NamedTuple):
+class Guard:
     """A twin with its access rules at the block's time, and the authors who want to change it."""
 
-    twin: TwinRecord
-    access: Access
-    authors: tuple[IdentityRecord, ...]
-    replayed: bool
+    __slots__ = ("access", "authors", "replayed", "twin")
 
-    @classmethod
-    def of(cls, state: StateView, twin: TwinRecord, context: Context) -> Guard:
+    def __init__(
+        self,
+        twin: TwinRecord,
+        access: Access,
+        authors: tuple[IdentityRecord, ...],
+        *,
+        replayed: bool,
+    ) -> None:
+        self.twin: Final = twin
+        self.access: Final = access
+        self.authors: Final = authors
+        self.replayed: Final = replayed
+
+    @staticmethod
+    def of(state: StateView, twin: TwinRecord, context: Context) -> Guard:
         """Returns the guard of a twin for one operation."""
         access = Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)
-        return cls(twin, access, context.authors, context.replayed)
+        return Guard(twin, access, context.authors, replayed=context.replayed)
 
     def require(
         self, permission: Permission, paths: Sequence[str], expected_version: int | None
@@ -45,15 +55,17 @@ class Guard(NamedTuple):
         Raises:
             LedgerError: ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
         """
-        twin, access, authors, replayed = self
-        if replayed:
+        if self.replayed:
             return
-        # Without a policy all paths are decided alike, by the default rules: this is the hot path.
-        for path in paths[:1] if access.policy is NO_POLICY else paths:
-            if not any(access.decide(author, permission, path).allowed for author in authors):
-                raise LedgerError(Code.ACCESS_DENIED, self._denial(permission, path))
-        for sign_off in access.sign_offs(permission, *paths):
-            self.require_signed(sign_off)
+        twin, access = self.twin, self.access
+        if access.policy is NO_POLICY:  # the default rules decide all paths alike
+            if paths:
+                self._require_at(permission, paths[0])
+        else:
+            for path in paths:
+                self._require_at(permission, path)
+            for sign_off in access.sign_offs(permission, *paths):
+                self.require_signed(sign_off)
         if expected_version is not None and twin.version != expected_version:
             detail = f"{twin.twin_id} is not at the expected version {expected_version}"
             if self.shows_twin(paths[0]):
@@ -62,6 +74,12 @@ class Guard(NamedTuple):
                     f"not the expected {expected_version}"
                 )
             raise LedgerError(Code.VERSION_MISMATCH, detail)
+
+    def _require_at(self, permission: Permission, path: str) -> None:
+        for author in self.authors:
+            if self.access.decide(author, permission, path).allowed:
+                return
+        raise LedgerError(Code.ACCESS_DENIED, self._denial(permission, path))
 
     def require_signed(self, sign_off: SignOff) -> None:
         """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""

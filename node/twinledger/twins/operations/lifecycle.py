@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, TypeVar, cast
 
@@ -19,7 +18,7 @@ from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
-from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard, require_keeper, rules_work
@@ -47,26 +46,34 @@ _ITEM_WORK: Final = 4
 _MODEL_WORK: Final = 100
 """The cost of reading a largest model that is in no cache."""
 _CONTAINERS: Final = (list, dict)
-_SECTIONS: dict[int, Section] = {
+_SECTIONS: Final[dict[int, Section]] = {
     operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
     operation_pb2.SECTION_REPORTED: Section.REPORTED,
     operation_pb2.SECTION_DESIRED: Section.DESIRED,
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True)
 class Change:
-    """One change of one property; the value is None for a deletion."""
+    """One change of one property; the value is None for a deletion.
 
-    path: PropertyPath
-    section: Section
-    kind: Action
-    value: CanonicalValue
+    `rule_path` is its path with the section, as access rules and the twin's tree name it.
+    """
 
-    @property
-    def rule_path(self) -> str:
-        """Its path as access rules name it, with the section."""
-        return f"{self.section.value}/{self.path}"
+    path: Final[PropertyPath]
+    section: Final[Section]
+    kind: Final[Action]
+    value: Final[CanonicalValue]
+    rule_path: Final[str]
+
+    def __init__(
+        self, path: PropertyPath, section: Section, kind: Action, value: CanonicalValue
+    ) -> None:
+        self.path = path
+        self.section = section
+        self.kind = kind
+        self.value = value
+        self.rule_path = f"{section}/{path}"
 
     @property
     def label(self) -> str:
@@ -98,7 +105,7 @@ class CreateTwin:
 
 def _read_create(message: operation_pb2.CreateTwin, limits: Limits) -> CreateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([read_change(change, limits) for change in message.changes])
+    changes = tuple([read_change(change, limits) for change in message.changes[:]])
     if any(change.kind is not Action.SET for change in changes):
         raise LedgerError(Code.BAD_CHANGE, "a new twin's properties can only be set")
     model = names.model(message.model)
@@ -135,19 +142,31 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True)
 class UpdateTwin:
     """Changes properties of a twin, in order."""
 
-    twin_id: TwinId
-    expected_version: int | None
-    observed_at_us: int | None
-    changes: tuple[Change, ...]
+    twin_id: Final[TwinId]
+    expected_version: Final[int | None]
+    observed_at_us: Final[int | None]
+    changes: Final[tuple[Change, ...]]
+
+    def __init__(
+        self,
+        twin_id: TwinId,
+        expected_version: int | None,
+        observed_at_us: int | None,
+        changes: tuple[Change, ...],
+    ) -> None:
+        self.twin_id = twin_id
+        self.expected_version = expected_version
+        self.observed_at_us = observed_at_us
+        self.changes = changes
 
 
 def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([read_change(change, limits) for change in message.changes])
+    changes = tuple([read_change(change, limits) for change in message.changes[:]])
     if not changes:
         raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
     return UpdateTwin(
@@ -266,7 +285,7 @@ def change_properties(
 def _apply_changes(
     state: StateDraft,
     guard: Guard,
-    changes: Iterable[Change],
+    changes: tuple[Change, ...],
     context: Context,
     observed_at_us: int | None,
 ) -> int:
@@ -277,7 +296,7 @@ def _apply_changes(
             MODEL_VIOLATION.
     """
     twin_id = guard.twin.twin_id
-    origin = origin_of_write(context, observed_at_us).encode()
+    origin = encoded_origin(context, observed_at_us)
     model = model_of(state, guard.twin)
     grown = 0
     for change in changes:
@@ -297,11 +316,7 @@ def _apply_changes(
         if previous is None:
             _count_new_property(state, guard, change, key)
             grown += 1
-        salt = leaf_salt(
-            context.salt,
-            context.operation_index,
-            state_keys.property_leaf_key(change.section, change.path),
-        )
+        salt = leaf_salt(context.salt, context.operation_index, change.rule_path.encode())
         state.put(key, encode_property(value, origin, salt))
     return grown
 

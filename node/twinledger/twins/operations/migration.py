@@ -113,8 +113,9 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
         _require_rights(guard, operation)
     model = _new_model(state, twin, operation.model)
     twin = replace(twin, model=model.id)
+    guard = Guard(twin, guard.access, guard.authors, replayed=guard.replayed)
     try:
-        count = change_properties(guard._replace(twin=twin), operation, state, context)
+        count = change_properties(guard, operation, state, context)
         present = _conform_properties(state, twin, model, operation)
         if not context.replayed:  # a reader may lack updates that were withheld from it
             if not count == present == len(operation.properties):

@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
-from twinledger.twins.change import origin_of_write
+from twinledger.twins.change import encoded_origin
 from twinledger.twins.models import compile_model, find_model, read_model
 from twinledger.twins.models.records import store_model
 from twinledger.twins.operations.guard import require_keeper
@@ -41,7 +41,7 @@ def register_model(state: StateDraft, model: model_pb2.Model, context: Context) 
     if find_model(state, definition.id) is not None:
         raise LedgerError(Code.MODEL_EXISTS, definition.id)
     compiled = compile_model(definition, partial(find_model, state))
-    store_model(state, definition, compiled, origin_of_write(context, None))
+    store_model(state, definition, compiled, encoded_origin(context, None))
     return Event(EventKind.MODEL_REGISTERED, definition.id, 0)
 
 

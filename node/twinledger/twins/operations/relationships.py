@@ -14,7 +14,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
-from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.models import model_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -72,9 +72,7 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
         context.operation_index,
         state_keys.relationship_leaf_key(operation.name, operation.target_id),
     )
-    state.put(
-        key, encode_relationship(origin_of_write(context, operation.observed_at_us).encode(), salt)
-    )
+    state.put(key, encode_relationship(encoded_origin(context, operation.observed_at_us), salt))
     return store_update(state, source, context, EventKind.RELATED)
 
 

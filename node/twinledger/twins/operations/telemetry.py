@@ -24,7 +24,7 @@ from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import chained_salt, origin_of_write, store_update
+from twinledger.twins.change import chained_salt, encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -160,7 +160,7 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
     guard = Guard.of(state, twin, context)
     guard.require(Permission.WRITE, paths, operation.expected_version)
     model = model_of(state, twin)
-    origin = origin_of_write(context, operation.observed_at_us).encode()
+    origin = encoded_origin(context, operation.observed_at_us)
     for batch in operation.batches:
         if batch.times_us[-1] > context.time_us + SAMPLE_LEAD_US_MAX:
             lead_s = (batch.times_us[-1] - context.time_us) // 1_000_000
