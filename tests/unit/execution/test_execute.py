@@ -125,13 +125,11 @@ def test_only_the_transactions_of_the_block_are_executed_whatever_was_prepared(c
         assert with_prepared(chain, raw, prepared) == chain.execute(chain.payload(raw))
 
 
-def test_a_prepared_transaction_is_not_prepared_again(
-    chain: Chain, monkeypatch: pytest.MonkeyPatch
-):
-    raw = chain.sign(create("a"))
-    prepared = prepare(raw, chain.genesis.limits, chain.genesis.chain_id)
-    monkeypatch.delattr("twinledger.execution.step.prepare")
-    assert Receipt.decode(with_prepared(chain, raw, [prepared]).receipts[0]).committed
+def test_a_prepared_transaction_is_not_prepared_again(chain: Chain):
+    raw, limits = chain.sign(create("a")), chain.genesis.limits
+    other = prepare(chain.sign(create("b")), limits, chain.genesis.chain_id).transaction
+    execution = with_prepared(chain, raw, [Prepared(raw, other, None, limits)])
+    assert Receipt.decode(execution.receipts[0]).events[0].subject == "b"
 
 
 def test_a_transaction_prepared_under_other_limits_is_prepared_again(chain: Chain):

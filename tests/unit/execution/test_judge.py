@@ -49,10 +49,9 @@ from twinledger.consortium.governance.changes import AdmitMember, Change, Remove
 from twinledger.consortium.governance.plan import ground_of
 from twinledger.consortium.governance.proposals import count, find_proposal
 from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.identities import IdentityRecord, endorse_admin
+from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, load_consortium
-from twinledger.execution.checks import check_signers
-from twinledger.execution.transaction import Transaction, parse
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName
@@ -342,23 +341,57 @@ def test_a_newcomer_cannot_take_the_name_of_a_removed_member_and_with_it_its_twi
     assert chain.outcome(create("valve"), by=[signer("plant/admin")]) == "IDENTITY_REVOKED"
 
 
-def test_authors_are_looked_up_again_only_after_an_operation_that_could_revoke_one(
-    chain: Chain, monkeypatch: pytest.MonkeyPatch
-):
-    looked_up = list[Transaction]()
+def reads_of(chain: Chain, key: bytes, *transactions: bytes) -> int:
+    """How often a block of these transactions, which all commit, reads a key from the state."""
+    keys, whole = list[bytes](), chain.state.get
 
-    def counting(transaction: Transaction, *others: Any) -> tuple[IdentityRecord, ...]:
-        looked_up.append(transaction)
-        return check_signers(transaction, *others)
+    def counting(wanted: bytes) -> bytes | None:
+        keys.append(wanted)
+        return whole(wanted)
 
-    monkeypatch.setattr("twinledger.execution.judge.check_signers", counting)
-    assert chain.submit(*[create(f"twin-{number}") for number in range(100)]).committed
-    assert len(looked_up) == 1
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(chain.state, "get", counting)
+        assert all(each.committed for each in chain.append(*transactions))
+    return keys.count(key)
+
+
+def test_authors_are_looked_up_again_only_after_an_operation_that_could_revoke_one(chain: Chain):
+    author = b"identity/utility/admin"
+    many = [create(f"twin-{number}") for number in range(100)]
+    assert reads_of(chain, author, chain.sign(*many)) == 1
     device = admit("utility/device", PLANT_KEY, Role.DEVICE)
-    assert chain.submit(device, create("a"), create("b")).committed
-    assert len(looked_up) == 2
-    assert chain.submit(revoke("utility/device"), create("c"), create("d")).committed
-    assert len(looked_up) == 4
+    assert reads_of(chain, author, chain.sign(device, create("a")), chain.sign(create("b"))) == 1
+    revoking = chain.sign(revoke("utility/device"), create("c"), create("d"))
+    assert reads_of(chain, author, revoking) == 2
+
+
+def test_an_author_that_the_block_knows_is_still_compared_with_each_transactions_key(chain: Chain):
+    impostor = Signer(UTILITY.identity, MAKER.key)
+    receipts = chain.append(chain.sign(create("a")), chain.sign(create("b"), by=[impostor]))
+    assert [each.outcome for each in receipts] == ["COMMITTED", "UNKNOWN_SIGNER"]
+
+
+def test_a_revocation_that_was_rejected_leaves_its_author_able_to_sign(chain: Chain):
+    gateway = signer("utility/gateway")
+    chain.submit(admit(gateway.identity, gateway.key.public_key, Role.OPERATOR))
+    failing = chain.sign(revoke(gateway.identity), create("a"), by=[UTILITY, gateway])
+    receipts = chain.append(failing, chain.sign(create("b"), by=[gateway]))
+    assert [each.outcome for each in receipts] == ["IDENTITY_REVOKED", "COMMITTED"]
+
+
+def test_a_rotated_key_signs_nothing_from_the_next_transaction_on(chain: Chain):
+    old = signer("utility/gateway")
+    new = Signer(old.identity, signer("next key").key)
+    chain.submit(admit(old.identity, old.key.public_key, Role.OPERATOR))
+    key = new.key.public_key
+    receipts = chain.append(
+        chain.sign(create("a"), by=[old]),
+        chain.sign(rotate_key(old.identity, key, key_proof=key_proof(key, old.identity))),
+        chain.sign(create("b"), by=[old]),
+        chain.sign(create("c"), by=[new]),
+    )
+    outcomes = [each.outcome for each in receipts]
+    assert outcomes == ["COMMITTED", "COMMITTED", "UNKNOWN_SIGNER", "COMMITTED"]
 
 
 def test_a_damaged_state_stops_the_node_and_is_never_a_receipt(chain: Chain):

@@ -77,6 +77,28 @@ TestOverlayAgainstADict.settings = settings(
 )
 
 
+class Counting:
+    """A record that counts how often it is encoded."""
+
+    encodings = 0
+
+    def encode(self) -> bytes:
+        self.encodings += 1
+        return b"leaf"
+
+
+def test_a_record_is_encoded_only_for_those_who_ask_for_bytes():
+    block, record = Overlay(MemoryState({b"a": b"old"})), Counting()
+    first = Overlay(block)
+    first.put(b"a", record)
+    assert block.entry(b"a") == b"old"
+    block.merge(first)
+    second = Overlay(block)
+    assert (second.entry(b"a"), record.encodings) == (record, 0)
+    assert (second.get(b"a"), block.changed(b"a"), second.changed(b"a")) == (b"leaf", b"leaf", None)
+    assert block.changes == {b"a": b"leaf"}
+
+
 def test_an_overlay_leaves_its_base_alone():
     base = MemoryState({b"a": b"1"})
     overlay = Overlay(base)

@@ -5,7 +5,6 @@ import pytest
 from tests.unit.execution.chain import START_US, UTILITY, Chain
 from tests.unit.execution.test_transaction import BAD
 from tests.unit.ledger.wire import create
-from twinledger.execution import prepare as module
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
@@ -39,9 +38,9 @@ def test_a_bad_signature_is_an_error_of_a_readable_transaction():
     assert prepared.error.code is Code.BAD_SIGNATURE
 
 
-def test_another_chains_signatures_are_not_even_checked(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(module, "check_signatures", lambda _transaction: pytest.fail("checked"))
-    prepared = prepare(RAW, DEFAULT_LIMITS, b"o" * 32)
+def test_another_chains_signatures_are_not_even_checked():
+    forged = assemble(parse(RAW, DEFAULT_LIMITS).body, [bytes(64)])
+    prepared = prepare(forged, DEFAULT_LIMITS, b"o" * 32)
     assert prepared.error is not None
     assert prepared.error.code is Code.WRONG_CHAIN
 
