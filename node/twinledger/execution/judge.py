@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.prepare import Prepared

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId

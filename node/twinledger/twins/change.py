@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft

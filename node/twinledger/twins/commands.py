@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, MapForm, encode
 from twinledger.ledger.errors import Code, LedgerError

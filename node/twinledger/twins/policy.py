@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId

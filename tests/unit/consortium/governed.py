@@ -16,9 +16,9 @@ from twinledger.consortium.governance.proposals import Proposal, find_proposal
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import endorse_admin, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
+from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.governance import Propose, Vote
 from twinledger.consortium.operations.identities import AdmitIdentity, RotateKey
-from twinledger.consortium.operations.kind import Context
 from twinledger.consortium.operations.nodes import (
     BringNode,
     ReplaceNode,

@@ -66,7 +66,7 @@ from twinledger.consortium.governance.plan import ground_of
 from twinledger.consortium.governance.proposals import count, find_proposal
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
 from twinledger.ledger.catalogue import REJECTIONS

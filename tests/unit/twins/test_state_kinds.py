@@ -19,7 +19,7 @@ from tests.unit.node.services.test_proving import DEVICE, Ledger
 from twinledger.client import proofs as ask
 from twinledger.client.operations import send_command
 from twinledger.consensus import Index, Term
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MapForm, encode
 from twinledger.ledger.errors import Code

@@ -17,10 +17,8 @@ from typing import Final
 from twinledger.consortium.convictions import CONVICTIONS, Conviction
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import Node, witness_name
-from twinledger.consortium.operations.kind import (
-    Context,
-    OperationKind,
-)
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.consortium.storing import check_quorum, store
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import origin_of

@@ -33,12 +33,8 @@ from twinledger.consortium.governance.protocol import PROTOCOL_KEY, load_protoco
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.namespaces import GRANTS_MAX, is_namespace
-from twinledger.consortium.operations.kind import (
-    HASH_SIZE,
-    Context,
-    OperationKind,
-    read_join_file,
-)
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import HASH_SIZE, OperationKind, read_join_file
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.rules import passes
 from twinledger.consortium.storing import bury_member, check_new_member, store

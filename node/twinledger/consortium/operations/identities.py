@@ -7,11 +7,8 @@ from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Admin, Consortium, Member, load_consortium
-from twinledger.consortium.operations.kind import (
-    Context,
-    OperationKind,
-    read_endorsement,
-)
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import OperationKind, read_endorsement
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.rules import ADMINS_MAX
 from twinledger.consortium.storing import (

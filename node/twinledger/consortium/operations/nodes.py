@@ -11,9 +11,9 @@ from twinledger.consortium.configuration import leave
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import CERTIFICATES_MAX, Node, NodeCertificate, witness_name
+from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import (
     HASH_SIZE,
-    Context,
     OperationKind,
     optional,
     read_endorsement,

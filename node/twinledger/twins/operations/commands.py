@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, TypeVar
 
 from twinledger.consortium.identities import find_identity
-from twinledger.consortium.operations.kind import Context, optional
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError

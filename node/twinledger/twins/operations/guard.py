@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.context import Context
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, TypeVar, cast
 
-from twinledger.consortium.operations.kind import Context, optional
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH

@@ -6,7 +6,8 @@ from functools import partial
 from typing import Final
 
 from twinledger.consortium.namespaces import require_namespaces
-from twinledger.consortium.operations.kind import Context, OperationKind
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind

@@ -9,7 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.operations.kind import Context, optional
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from twinledger.consortium.operations.kind import Context, optional
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits

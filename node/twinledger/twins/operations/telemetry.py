@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from operator import le
 from typing import Any, Final
 
-from twinledger.consortium.operations.kind import Context, optional
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.domains import ZERO_HASH

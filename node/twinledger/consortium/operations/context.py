@@ -1,0 +1,108 @@
+"""The context in which every operation is applied."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium, Member
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import MemberName
+from twinledger.ledger.roles import Role
+from twinledger.ledger.transaction import TransactionId
+
+
+class Context:
+    """The authors of an operation and its position in the chain.
+
+    Attributes:
+        chain_id: The chain, 32 bytes.
+        agreed: The consortium before the block. Its limits, `require_models` and namespaces apply
+            to the whole block, so no operation pays for reading that large record.
+        height: The block's height.
+        time_us: The block time.
+        transaction_id: The id of the operation's transaction.
+        salt: The transaction's 16 random bytes.
+        authors: The transaction's authors, as registered now; none of them is revoked.
+        transaction_index: The transaction's position in the block.
+        operation_index: The operation's position in the transaction.
+        replayed: Whether the ledger has committed the operation, and a reader applies it again to
+            rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
+            the authors only their names, so checks that need more must be left out.
+    """
+
+    __slots__ = (
+        "agreed",
+        "authors",
+        "chain_id",
+        "height",
+        "operation_index",
+        "replayed",
+        "salt",
+        "time_us",
+        "transaction_id",
+        "transaction_index",
+    )
+
+    def __init__(
+        self,
+        chain_id: bytes,
+        agreed: Consortium,
+        height: int,
+        time_us: int,
+        transaction_id: TransactionId,
+        salt: bytes,
+        authors: tuple[IdentityRecord, ...],
+        transaction_index: int,
+        operation_index: int,
+        *,
+        replayed: bool = False,
+    ) -> None:
+        self.chain_id: Final = chain_id
+        self.agreed: Final = agreed
+        self.height: Final = height
+        self.time_us: Final = time_us
+        self.transaction_id: Final = transaction_id
+        self.salt: Final = salt
+        self.authors: Final = authors
+        self.transaction_index: Final = transaction_index
+        self.operation_index: Final = operation_index
+        self.replayed: Final = replayed
+
+    @property
+    def limits(self) -> Limits:
+        """The limits under which the block is executed."""
+        return self.agreed.limits
+
+    @property
+    def first_member(self) -> MemberName:
+        """The first author's member, which owns whatever the operation creates."""
+        return self.authors[0].member
+
+    def voter(self, consortium: Consortium) -> tuple[IdentityRecord, Member]:
+        """Returns the first author who is an admin of a member, and that member.
+
+        Raises:
+            LedgerError: NOT_A_VOTER.
+        """
+        for author in self.authors:
+            member = consortium.member(author.member)
+            if author.role is Role.ADMIN and member is not None:
+                return author, member
+        raise LedgerError(Code.NOT_A_VOTER, f"{self.authors[0].identity} is not an admin")
+
+    def require_admin(self, member: MemberName) -> None:
+        """Raises ACCESS_DENIED unless an author is an admin of this member."""
+        if not any(a.role is Role.ADMIN and a.member == member for a in self.authors):
+            raise LedgerError(Code.ACCESS_DENIED, f"only an admin of {member} may do this")
+
+    def require_any_admin(self) -> None:
+        """Raises ACCESS_DENIED unless an author is an admin of some member."""
+        if not any(a.role is Role.ADMIN for a in self.authors):
+            raise LedgerError(Code.ACCESS_DENIED, "it requires an admin of a member")
+
+    def require_operator(self) -> None:
+        """Raises ACCESS_DENIED unless an author is an admin or operator of some member."""
+        if not any(a.role in (Role.ADMIN, Role.OPERATOR) for a in self.authors):
+            raise LedgerError(Code.ACCESS_DENIED, "it requires an admin or operator of a member")
