@@ -1,4 +1,8 @@
-"""Parsing a signed transaction and verifying its signatures. Neither needs the state."""
+"""Parsing a signed transaction and verifying its signatures. Neither needs the state.
+
+A repeated field is sliced once its length is checked: protobuf ends each direct iteration with an
+exception, which costs more than the usual single item.
+"""
 
 from __future__ import annotations
 
@@ -88,8 +92,8 @@ def parse(raw: bytes, limits: Limits) -> Transaction:
     encoded = signed.body  # each access to a field copies it
     body = read_message(transaction_pb2.TransactionBody, encoded)
     chain_id = _sized(body.chain_id, CHAIN_ID_SIZE, "chain_id")
-    authors = _read_authors(body.authors[:], limits)
-    signatures = _read_signatures(signed.signatures[:], len(authors))
+    authors = _read_authors(body.authors, limits)
+    signatures = _read_signatures(signed.signatures, len(authors))
     salt = _sized(body.salt, SALT_SIZE, "salt")
     operations = _read_operations(body, limits)
     return Transaction(
@@ -117,7 +121,7 @@ def _read_authors(messages: Sequence[transaction_pb2.Author], limits: Limits) ->
         raise LedgerError(Code.MALFORMED, "it names no author")
     if len(messages) > limits.max_authors:
         raise LedgerError(Code.TOO_MANY_AUTHORS, f"at most {limits.max_authors}")
-    authors = tuple([_read_author(message) for message in messages])
+    authors = tuple([_read_author(message) for message in messages[:]])
     if len({author.identity for author in authors}) != len(authors):
         raise LedgerError(Code.DUPLICATE_AUTHOR)
     return authors
@@ -137,11 +141,12 @@ def _read_signatures(signatures: Sequence[bytes], author_count: int) -> tuple[by
         raise LedgerError(
             Code.WRONG_SIGNATURE_COUNT, f"{len(signatures)} signatures, {author_count} authors"
         )
-    for signature in signatures:
+    counted = tuple(signatures[:])
+    for signature in counted:
         if len(signature) != keys.SIGNATURE_SIZE and not is_group_signature(signature):
             detail = f"a signature has {keys.SIGNATURE_SIZE} bytes, or the form of a group's"
             raise LedgerError(Code.BAD_SIGNATURE, detail)
-    return tuple(signatures)
+    return counted
 
 
 def _read_operations(

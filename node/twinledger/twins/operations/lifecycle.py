@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, TypeVar, cast
 
@@ -106,7 +107,7 @@ class CreateTwin:
 
 def _read_create(message: operation_pb2.CreateTwin, limits: Limits) -> CreateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([read_change(change, limits) for change in message.changes[:]])
+    changes = read_changes(message.changes, limits)
     if any(change.kind is not Action.SET for change in changes):
         raise LedgerError(Code.BAD_CHANGE, "a new twin's properties can only be set")
     model = names.model(message.model)
@@ -167,7 +168,7 @@ class UpdateTwin:
 
 def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([read_change(change, limits) for change in message.changes[:]])
+    changes = read_changes(message.changes, limits)
     if not changes:
         raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
     return UpdateTwin(
@@ -240,8 +241,15 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     return store_update(state, ended, context, EventKind.TWIN_RETIRED)
 
 
-def read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
-    """Makes the checks of a change that need no state."""
+def read_changes(
+    messages: Sequence[operation_pb2.PropertyChange], limits: Limits
+) -> tuple[Change, ...]:
+    """Makes the checks of changes that need no state."""
+    # By index: protobuf ends an iteration with an exception, and a slice would build all at once.
+    return tuple([_read_change(messages[at], limits) for at in range(len(messages))])
+
+
+def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
     kind = message.WhichOneof("change")
     path = names.path(message.path, PATH_DEPTH_MAX if kind == "delete" else limits.max_path_depth)
     section = _SECTIONS.get(message.section)

@@ -35,7 +35,7 @@ from twinledger.twins.operations.lifecycle import (
     Change,
     change_properties,
     changes_work,
-    read_change,
+    read_changes,
     with_readable_changes,
 )
 from twinledger.twins.reading import load_active_twin, load_twin
@@ -67,7 +67,7 @@ class MigrateTwin:
 
 
 def _read_migrate(message: operation_pb2.MigrateTwin, limits: Limits) -> MigrateTwin:
-    changes = tuple([read_change(change, limits) for change in message.changes])
+    changes = read_changes(message.changes, limits)
     if any(change.kind is Action.INCREMENT for change in changes):
         raise LedgerError(Code.BAD_CHANGE, "a migration can only set and delete")
     return MigrateTwin(
