@@ -18,3 +18,5 @@ Read in this order:
 * ``heads/``: a node's state machine for signing and certifying.
 * ``recovery/``: a new epoch after a quorum was lost.
 """
+
+import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

@@ -10,3 +10,5 @@ threads), ``work`` (how much fits a block), ``judge`` and ``checks`` (one transa
 (which errors refuse a transaction and which stop the node) and ``trees`` (the Merkle trees). The
 operations themselves are in ``twins.operations`` and ``consortium.operations``.
 """
+
+import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

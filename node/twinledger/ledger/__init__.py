@@ -12,3 +12,5 @@ and ``heads`` (the statements that members sign). ``json_form`` is the JSON dial
 ``key_proof`` and ``read_token`` are small formats of their own. ``untrusted`` escapes and shortens
 foreign text for every layer.
 """
+
+import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

@@ -11,3 +11,5 @@ doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (th
 ``commands`` (requests to devices), ``models/`` (the types of twins), ``operations/`` and
 ``visibility`` (what one identity may read).
 """
+
+import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

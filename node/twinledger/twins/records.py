@@ -203,11 +203,11 @@ class Origin:
             case {
                 "transaction": bytes(transaction_id),
                 "authors": list(authors),
-                "observed_at": Timestamp() | None as observed,
+                "observed_at": observed,
                 "block_time": Timestamp(block_time_us),
                 "height": int(height),
                 "index": int(index),
-            }:
+            } if observed is None or isinstance(observed, Timestamp):
                 return cls(
                     TransactionId(transaction_id),
                     tuple([IdentityName(str(author)) for author in authors]),

@@ -1,0 +1,120 @@
+"""Builds the library: mypyc writes C, and the machine's C compiler translates it."""
+
+import contextlib
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from importlib import metadata
+from pathlib import Path
+from typing import Final
+
+from twinledger.compiled.loading import GROUP
+from twinledger.compiled.modules import (
+    LIBRARY_PREFIX,
+    LIBRARY_SUFFIX,
+    MODULES,
+    MYPY_VERSION,
+    library_name,
+)
+
+REQUIREMENTS: Final = (f"mypy=={MYPY_VERSION}", "setuptools>=65")
+
+# The result depends on our sources and on mypy alone, whatever else is installed or configured.
+_MYPY_OPTIONS: Final = (
+    "--config-file=",
+    "--no-site-packages",
+    "--ignore-missing-imports",
+    "--follow-imports=silent",
+    "--explicit-package-bases",
+    f"--cache-dir={os.devnull}",
+)
+
+# CFLAGS is ignored, since -ffast-math or -march=native there could change a sum of doubles. Without
+# contraction a multiplication and an addition are rounded separately, as the interpreter does.
+_C_OPTIONS: Final = (
+    *("-O1", "-g0", "-w", "-DNDEBUG", "-fPIC", "-fvisibility=hidden"),
+    *("-fwrapv", "-fno-strict-aliasing", "-ffp-contract=off"),
+)
+_LINK_OPTIONS: Final = (
+    ("-bundle", "-undefined", "dynamic_lookup") if sys.platform == "darwin" else ("-shared",)
+)
+
+
+class BuildError(Exception):
+    """The library was not built; the message says why."""
+
+
+def missing_tool() -> str:
+    """Returns what this machine lacks for compiling C, or an empty text."""
+    if not shutil.which(_compiler()[0]):
+        return f"there is no C compiler ({_compiler()[0]})"
+    if not Path(sysconfig.get_path("include"), "Python.h").exists():
+        return "the headers of Python (Python.h) are not installed"
+    return ""
+
+
+def build(sources: dict[str, bytes], folder: Path) -> None:
+    """Compiles a copy of the sources, and replaces this Python's library in a folder.
+
+    Raises:
+        BuildError: A tool is missing or failed.
+    """
+    if missing := missing_tool() or _missing_package():
+        raise BuildError(missing)
+    with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
+        for name, content in sources.items():
+            path = Path("twinledger", name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+        built = _compile(*_generate_c())
+        # Under another name first, so that a process that starts now never loads half a library.
+        partial = shutil.copy(built, folder / f"partial-{os.getpid()}.so")
+    for stale in folder.glob(f"{LIBRARY_PREFIX}*{LIBRARY_SUFFIX}"):
+        stale.unlink(missing_ok=True)
+    Path(partial).replace(folder / library_name(sources))
+
+
+def _compiler() -> list[str]:
+    return shlex.split(os.environ.get("CC") or "cc")
+
+
+def _missing_package() -> str:
+    with contextlib.suppress(metadata.PackageNotFoundError):
+        if metadata.version("mypy") == MYPY_VERSION and metadata.version("setuptools"):
+            return ""
+    command = shlex.join([sys.executable, "-m", "pip", "install", *REQUIREMENTS])
+    return f"mypyc {MYPY_VERSION} is missing; install it with `{command}`"
+
+
+def _generate_c() -> tuple[list[str], list[str]]:
+    """Returns the C files of the library, and the folders of their headers."""
+    from mypyc.build import mypycify  # noqa: PLC0415 - only a machine that compiles has it
+
+    paths = [f"{module.replace('.', '/')}.py" for module in sorted(MODULES)]
+    try:
+        library = mypycify([*_MYPY_OPTIONS, *paths], multi_file=True, group_name=GROUP)[0]
+    except SystemExit:
+        raise BuildError("mypyc refused the sources; see above") from None
+    headers = [*library.include_dirs, sysconfig.get_path("include")]
+    return [*map(str, library.sources), "twinledger/compiled/entry.c"], headers
+
+
+def _compile(files: list[str], headers: list[str]) -> Path:
+    options = [*_C_OPTIONS, *(f"-I{folder}" for folder in headers)]
+    files.sort(key=lambda file: -Path(file).stat().st_size)
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        list(pool.map(lambda file: _run_compiler(*options, "-c", file, "-o", f"{file}.o"), files))
+    _run_compiler(*_LINK_OPTIONS, *(f"{file}.o" for file in files), "-o", "library")
+    return Path("library")
+
+
+def _run_compiler(*arguments: str) -> None:
+    command = [*_compiler(), *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
+    if done.returncode != 0:
+        raise BuildError(f"the C compiler failed:\n{done.stderr[-2000:]}")
