@@ -155,7 +155,12 @@ def first_bad_seed(copy: Path, seeds: int) -> str | None:
 
 def environment(copy: Path) -> dict[str, str]:
     """Return an environment in which the copy is found before any installed project."""
-    return {**os.environ, "PYTHONPATH": str(copy / "consensus"), "PYTHONDONTWRITEBYTECODE": "1"}
+    return {
+        **os.environ,
+        "PYTHONPATH": str(copy / "consensus"),
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "TWINLEDGER_INTERPRETED": "1",
+    }
 
 
 def describe(outcome: Outcome) -> str:

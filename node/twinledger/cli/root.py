@@ -109,6 +109,16 @@ COMMANDS = {
 }
 
 
+def _print_version(context: click.Context, _option: click.Parameter, wanted: bool) -> None:
+    if wanted and not context.resilient_parsing:
+        from importlib.metadata import version
+
+        from twinledger.compiled import FORM
+
+        click.echo(f"twinledger, version {version('twinledger')}, {FORM}")
+        context.exit()
+
+
 @click.group(
     cls=LazyGroup,
     lazy_commands=COMMANDS,
@@ -124,7 +134,14 @@ twinledger twin --help
 twinledger devnet down --dir D
 """,
 )
-@click.version_option(package_name="twinledger")
+@click.option(
+    "--version",
+    is_flag=True,
+    expose_value=False,
+    is_eager=True,
+    callback=_print_version,
+    help="Show the version, and whether it runs compiled, and exit.",
+)
 def root() -> None:
     """Keeps one shared record (a ledger) of machines and other things for several companies.
 

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Self
 
+from twinledger.compiled import FORM
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
@@ -74,7 +75,7 @@ class RunningNode:
         except BaseException:
             resources.stores.close()
             raise
-        logger.info("the node is up", extra={"height": parts.feed.height})
+        logger.info("the node is up", extra={"height": parts.feed.height, "form": FORM})
         if configuration.transport.insecure:
             logger.warning(
                 "insecure transport: connections are neither encrypted nor authenticated"

@@ -35,7 +35,8 @@ case "$*" in
     *_base_executable*) cat "${{0%/bin/*}}/base" ;;
     "-m pip "*"--only-binary :all: plyvel") {wheel} ;;
     "-m pip "*"index versions plyvel") {index} ;;
-    "-m pip "*".txt pip") ;;
+    "-m pip "*".txt pip" | "-m pip "*".txt mypy setuptools") ;;
+    "-m twinledger.compiled") echo compile >>compilations; {compile} ;;
     "-m pip "*)
         echo build >>builds
         {install} ;;
@@ -78,9 +79,9 @@ class Checkout:
         for name in names:
             self.write(name, "#!/bin/sh\n")
 
-    def installs(self, install: str = "exit 0", wheel: str = "true", index: str = "true") -> None:
-        text = INSTALLER.format(install=install, wheel=wheel, index=index, python=sys.executable)
-        self.write("installer", text)
+    def installs(self, install: str = "exit 0", **commands: str) -> None:
+        commands = {"wheel": "true", "index": "true", "compile": "true", **commands}
+        self.write("installer", INSTALLER.format(install=install, python=sys.executable, **commands))
 
     def version(self, folder: str = ".venv") -> str:
         return (self.root / folder / "base").read_text().split()[0]
@@ -126,6 +127,22 @@ def test_a_changed_input_builds_again(checkout: Checkout, changed: str) -> None:
     (checkout.root / changed).write_text("two")
     assert checkout.run()[0] == 0
     assert checkout.builds == 2
+
+
+def test_every_run_brings_the_compiled_cores_up_to_date_unless_that_is_switched_off(
+    checkout: Checkout,
+) -> None:
+    checkout.run()
+    checkout.run()
+    checkout.run(TWINLEDGER_COMPILE="0")
+    assert (checkout.root / "compilations").read_text() == "compile\n" * 2
+
+
+def test_a_failing_compiler_is_reported_and_stops_nothing(checkout: Checkout) -> None:
+    checkout.installs(compile="echo broken >&2; exit 1")
+    for _ in range(2):
+        code, _, err = checkout.run()
+        assert (code, err) == (0, "broken\n")
 
 
 def test_a_checkout_that_was_moved_builds_again(checkout: Checkout) -> None:

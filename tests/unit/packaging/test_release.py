@@ -90,7 +90,8 @@ class TestARealRelease:
     ) -> None:
         run(f"tar -xf {released}/dist/{NAME}.tar.gz", tmp_path)
         for number, source in enumerate((tmp_path / NAME, released)):
-            run(f"python -m build --wheel --no-isolation --outdir {number} {source}", tmp_path)
+            build = f"python -m build --wheel --no-isolation --outdir {number} {source}"
+            run(f"TWINLEDGER_COMPILE=0 {build}", tmp_path)
             run(f"cmp {number}/{WHEEL} {released}/dist/{WHEEL}", tmp_path)
 
     def test_the_bill_lists_the_tested_libraries_of_a_node_and_nothing_of_this_machine(

@@ -22,9 +22,15 @@ from tests.unit.proofs.cases import Case, cases
 ROOT = Path(__file__).resolve().parents[3]
 PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
-    *("credentials", "dtdl", "files", "maintenance", "mirror"),
+    *("compiled", "credentials", "dtdl", "files", "maintenance", "mirror"),
     *("proofs", "queries", "simulation", "storage", "twins", "v1"),
 }
+
+
+def without_settings() -> dict[str, str]:
+    """Returns the environment of a user: nothing of the checkout may be used by accident."""
+    ours = ("PYTHONPATH", "TWINLEDGER_COMPILE", "TWINLEDGER_INTERPRETED")
+    return {key: value for key, value in os.environ.items() if key not in ours}
 
 
 @dataclass(frozen=True)
@@ -35,12 +41,10 @@ class BareInstall:
 
     def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         program, *arguments = command
-        # Nothing of the checkout may be found by accident.
-        environment = {key: value for key, value in os.environ.items() if key != "PYTHONPATH"}
         return subprocess.run(
             [self.programs / program, *arguments],
             cwd=self.programs,
-            env=environment,
+            env=without_settings(),
             capture_output=True,
             text=True,
             timeout=60,
@@ -49,7 +53,9 @@ class BareInstall:
 
 
 def run(*command: str | Path) -> None:
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        command, cwd=ROOT, env=without_settings(), capture_output=True, text=True, check=False
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -67,7 +73,9 @@ def made_once(factory: pytest.TempPathFactory, name: str, make: Callable[[Path],
 
 
 def build_wheel(folder: Path) -> None:
-    run(sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT)
+    """Builds as a machine without a C compiler does, which takes no time."""
+    build = (sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT)
+    run("env", "CC=no-such-compiler", *build)
 
 
 def install(wheel: Path, folder: Path, *, with_pip: bool = False) -> None:
@@ -106,6 +114,20 @@ def test_the_wheel_holds_every_part_and_its_type_marker(wheel: Path) -> None:
         names = set(archive.namelist())
     assert {part for part in PARTS if f"twinledger/{part}/__init__.py" not in names} == set()
     assert {part for part in PARTS if f"twinledger/{part}/py.typed" not in names} == set()
+
+
+def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
+    wheel: Path, bare: BareInstall
+) -> None:
+    assert wheel.name.endswith("-py3-none-any.whl")
+    assert "interpreted (nothing was compiled" in bare.run("twinledger", "--version").stdout
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_an_ordinary_installation_from_the_sources_is_compiled(tmp_path: Path) -> None:
+    install(ROOT, tmp_path)
+    assert BareInstall(tmp_path / "bin").run("twinledger", "--version").stdout.endswith("compiled\n")
 
 
 def test_help_needs_no_extra(bare: BareInstall) -> None:
