@@ -45,6 +45,6 @@ class CompilingHook(BuildHookInterface):  # type: ignore[type-arg]
             build_data["force_include"][str(library)] = f"twinledger/compiled/{library.name}"
             build_data.update(pure_python=False, infer_tag=True)
 
-    def finalize(self, *_results: Any) -> None:  # type: ignore[override]
+    def finalize(self, *_results: Any) -> None:
         """Removes the temporary copy of the library."""
         self._output.cleanup()

@@ -1,4 +1,4 @@
-"""Finds the library of the present sources, and makes Python import the compiled modules from it."""
+"""Finds the library of the present sources, and makes Python import modules from it."""
 
 import os
 import sys

@@ -15,6 +15,7 @@ _BY_PACKAGE: Final = {
     "ledger": "block canonical domains header keys names receipt state transaction values wire",
     "ledger.trees": "history_tree merkle signed_group state_tree state_tree_page",
     "consortium": "identities",
+    "consortium.operations": "context",
     "twins": "access change history reading records state_keys state_kinds tallies tree",
     "twins.operations": "guard lifecycle",
     "execution": "checks faults judge prepare results step transaction trees work",

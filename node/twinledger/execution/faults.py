@@ -20,7 +20,7 @@ from twinledger.ledger.transaction import TransactionId
 Arguments = TypeVarTuple("Arguments")
 T = TypeVar("T")
 
-_REFUSALS: Final = REJECTIONS | RECOVERY.keys()
+_REFUSALS: Final = REJECTIONS.union(RECOVERY)
 
 
 def attempt(judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:

@@ -81,7 +81,9 @@ class Checkout:
 
     def installs(self, install: str = "exit 0", **commands: str) -> None:
         commands = {"wheel": "true", "index": "true", "compile": "true", **commands}
-        self.write("installer", INSTALLER.format(install=install, python=sys.executable, **commands))
+        self.write(
+            "installer", INSTALLER.format(install=install, python=sys.executable, **commands)
+        )
 
     def version(self, folder: str = ".venv") -> str:
         return (self.root / folder / "base").read_text().split()[0]

@@ -127,7 +127,9 @@ def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
 @pytest.mark.timeout(900)
 def test_an_ordinary_installation_from_the_sources_is_compiled(tmp_path: Path) -> None:
     install(ROOT, tmp_path)
-    assert BareInstall(tmp_path / "bin").run("twinledger", "--version").stdout.endswith("compiled\n")
+    assert (
+        BareInstall(tmp_path / "bin").run("twinledger", "--version").stdout.endswith("compiled\n")
+    )
 
 
 def test_help_needs_no_extra(bare: BareInstall) -> None:
