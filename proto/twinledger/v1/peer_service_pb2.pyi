@@ -180,9 +180,14 @@ class CosignatureBatch(google.protobuf.message.Message):
 
     COSIGNATURES_FIELD_NUMBER: builtins.int
     ASKS_FIELD_NUMBER: builtins.int
+    HURRIES_FIELD_NUMBER: builtins.int
     asks: builtins.bool
     """Asks the receiver to send its cosignatures to the sender too, not only to the leader, for a
     minute.
+    """
+    hurries: builtins.bool
+    """A caller of the sender waits for a certificate: asks the receiver to sign without pauses and,
+    if it leads, to announce every commit at once, for a second.
     """
     @property
     def cosignatures(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeadCosignature]:
@@ -193,8 +198,9 @@ class CosignatureBatch(google.protobuf.message.Message):
         *,
         cosignatures: collections.abc.Iterable[global___HeadCosignature] | None = ...,
         asks: builtins.bool = ...,
+        hurries: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["asks", b"asks", "cosignatures", b"cosignatures"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["asks", b"asks", "cosignatures", b"cosignatures", "hurries", b"hurries"]) -> None: ...
 
 global___CosignatureBatch = CosignatureBatch
 

@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.heads import Findings, HeadKeeper
+from twinledger.consortium.heads.signing import MAX_BATCH
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.witnesses import Certificate, WitnessSet, witness_set
 from twinledger.execution.results import Execution
@@ -29,6 +30,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of
 from twinledger.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
+from twinledger.node.certifying.pauses import HURRY_S, Pauses
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
@@ -111,6 +113,7 @@ class Heads:
     diverged: Callable[[Certificate], Awaitable[LedgerError]]
     """Diagnoses a divergence and returns the error that stops the node."""
     late_s: float = LATE_S
+    pauses: Pauses = field(default_factory=Pauses)
     _bypass_until_s: float = -math.inf
     """The monotonic time until which the leader is bypassed."""
     _asked_until_s: dict[NodeId, float] = field(default_factory=dict)
@@ -154,10 +157,14 @@ class Heads:
         leaf = execution.writes.get(CONSORTIUM_KEY)
         following = None if leaf is None else self._following(leaf)
         self._contrary = self.keeper.executed(execution.header_bytes, following).contrary
+        size = self.keeper.own.size
         if self._waiting is None:
-            self._waiting = self.keeper.own.size, time.monotonic()
+            self._waiting = size, time.monotonic()
         self._to_sign.set()
-        self._to_check.set()
+        if following is not None or size - self.keeper.signing.signed_size == MAX_BATCH // 2:
+            self.pauses.end()  # of more than a batch only the newest head would be signed
+        if following or self._contrary or any(self.keeper.gathering.claims(size)):
+            self._to_check.set()
 
     def written(self) -> None:
         """Called when the log has grown, so that heads that waited for durability can be signed."""
@@ -169,6 +176,8 @@ class Heads:
         leads = self._uses_leader and sender == self.network.leader()
         self.keeper.received(heads, self._witness_of(sender), leads=leads)
         self._to_check.set()
+        if batch.hurries:
+            self._hurry()
         if batch.asks:
             self._asked_until_s[sender] = time.monotonic() + BYPASS_S
             self._send_newest(sender)
@@ -181,6 +190,7 @@ class Heads:
         """Signs and checks until cancelled, or raises an error that must stop the node."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._sign_always(), name="signing heads")
+            group.create_task(self._hurry_when_wanted(), name="heads that are waited for")
             group.create_task(self._check_always(), name="checking heads")
             group.create_task(self._keep_fresh(), name="heads when idle")
             group.create_task(self._ask_always(), name="asking about heads")
@@ -211,6 +221,21 @@ class Heads:
             while batch := self._batch():
                 cosigned = await loop.run_in_executor(self.threads.signing, self._sign, batch)
                 await self._distribute(cosigned)
+                await self.pauses.pause()
+
+    async def _hurry_when_wanted(self) -> None:
+        """Keeps all nodes from pausing while callers of this one wait for certificates."""
+        while True:
+            await self.feed.certificate_wanted.wait()
+            self.feed.certificate_wanted.clear()
+            self._hurry()
+            for peer in self.network.transport.peers.values():
+                peer.hurry()
+            await asyncio.sleep(HURRY_S / 2)
+
+    def _hurry(self) -> None:
+        self.pauses.hurry()
+        self.network.transport.announce_at_once()
 
     def _batch(self) -> tuple[Checkpoint, ...]:
         if not self.signs:

@@ -22,6 +22,8 @@ class Feed(Generic[Outcome]):
     height: int
     certified_height: int = -1
     """The height of the newest certificate; -1 while there is none."""
+    certificate_wanted: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set when a caller begins to wait for a certificate, and cleared by the signer of heads."""
     _certifiable: dict[int, list[Callable[[], None]]] = field(default_factory=dict)
     _advanced: asyncio.Event = field(default_factory=asyncio.Event)
     _waiters: dict[TransactionId, list[Callable[[Outcome], None]]] = field(default_factory=dict)
@@ -72,6 +74,7 @@ class Feed(Generic[Outcome]):
     def when_certified(self, height: int, callback: Callable[[], None]) -> None:
         """Registers `callback` to be called once, when this uncertified height is certified."""
         self._certifiable.setdefault(height, []).append(callback)
+        self.certificate_wanted.set()
 
     def forget_certified(self, height: int, callback: Callable[[], None]) -> None:
         """Removes a callback of `when_certified`, for example because the client went away."""
@@ -81,12 +84,17 @@ class Feed(Generic[Outcome]):
             if not waiting:
                 del self._certifiable[height]
 
-    async def certified(self, height: int) -> None:
-        """Waits until this height is certified. Only the caller's own deadline bounds the wait."""
+    async def certified(self, height: int, *, hurry: bool = True) -> None:
+        """Waits until this height is certified. Only the caller's own deadline bounds the wait.
+
+        A stream of all blocks does not `hurry` the witnesses, or they could never pause.
+        """
         if height <= self.certified_height:
             return
         reached = asyncio.Event()
-        self.when_certified(height, reached.set)
+        self._certifiable.setdefault(height, []).append(reached.set)
+        if hurry:
+            self.certificate_wanted.set()
         try:
             await reached.wait()
         finally:

@@ -1,9 +1,10 @@
 """The connections to the other nodes: who they are, how they are dialled, and what may be sent.
 
-This package never interprets a consensus message and never waits for a slow peer. The incoming side
-of the streams is `services.peer_service`.
+This package decides nothing for consensus and never waits for a slow peer. The incoming side of the
+streams is `services.peer_service`.
 
 Read in this order: `node_records` (who may connect), `dialling` (addresses and certificates),
-`transport` (the outgoing streams and calls), `consensus_wire` (the encoding), `bounds` (the limits
-of every field), `vote_signatures` (signing and verifying votes).
+`transport` (the outgoing streams and calls), `announcing` (commits that ride on the next block),
+`consensus_wire` (the encoding), `bounds` (the limits of every field), `vote_signatures` (signing
+and verifying votes).
 """

@@ -24,6 +24,7 @@ from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers import consensus_wire
+from twinledger.node.peers.announcing import Announcer
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
 from twinledger.node.peers.dialling import Dialling, Endpoint
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
@@ -126,6 +127,8 @@ class Peer:
     )
     _asks: bool = False
     """Whether the next batch of cosignatures asks for the peer's own."""
+    _hurries: bool = False
+    """Whether it says that somebody here waits for a certificate."""
     _leadership_call: LeadershipCall | None = None
     _clock_signal_due: bool = False
     _queued_bytes: int = 0
@@ -137,6 +140,11 @@ class Peer:
     """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
     _diagnosis: "asyncio.Task[None] | None" = None
+    announcer: Announcer = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Puts the announcer in front of the queue."""
+        self.announcer = Announcer(self._enqueue)
 
     @property
     def address(self) -> str:
@@ -149,6 +157,9 @@ class Peer:
 
     def send(self, message: Message) -> None:
         """Queues a message, or drops it if the queue is full."""
+        self.announcer.send(message)
+
+    def _enqueue(self, message: Message) -> None:
         wire = consensus_wire.encode(message)
         size = wire.ByteSize()
         if len(self._queue) >= MAX_QUEUED_MESSAGES or (
@@ -170,6 +181,12 @@ class Peer:
         if self.connected:
             self._cosignatures.extend(cosignatures)
             self._asks |= asks
+            self._filled.set()
+
+    def hurry(self) -> None:
+        """Tells the peer that somebody here waits for a certificate."""
+        if self.connected:
+            self._hurries = True
             self._filled.set()
 
     def call_leadership(self, call: LeadershipCall) -> None:
@@ -429,10 +446,12 @@ class Peer:
             if self._queue:
                 yield ExchangeRequest(consensus=ConsensusBatch(messages=self._take_batch()))
                 continue
-            if self._cosignatures or self._asks:
-                batch = CosignatureBatch(cosignatures=self._cosignatures, asks=self._asks)
+            if self._cosignatures or self._asks or self._hurries:
+                batch = CosignatureBatch(
+                    cosignatures=self._cosignatures, asks=self._asks, hurries=self._hurries
+                )
                 self._cosignatures.clear()
-                self._asks = False
+                self._asks = self._hurries = False
                 yield ExchangeRequest(cosignatures=batch)
                 continue  # more may have been queued while it was sent
             if self._leadership_call is not None:
@@ -459,9 +478,10 @@ class Peer:
     def _disconnect(self) -> None:
         """Drops everything queued: it would be stale by the time the peer is back."""
         self.connected = False
+        self.announcer.drop()
         self._queue.clear()
         self._cosignatures.clear()
-        self._asks = False
+        self._asks = self._hurries = False
         self._leadership_call = None
         self._clock_signal_due = False
         self._queued_bytes = 0
@@ -486,6 +506,11 @@ class Transport:
             peer = self.peers.get(message.recipient)
             if peer is not None:
                 peer.send(message)
+
+    def announce_at_once(self) -> None:
+        """Holds back no commit from any peer for a while: a certificate needs them to execute."""
+        for peer in self.peers.values():
+            peer.announcer.hurry()
 
     def round_trips(self) -> dict[NodeId, float]:
         """Returns how many seconds a message takes to each connected node and back.

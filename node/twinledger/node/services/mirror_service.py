@@ -85,7 +85,7 @@ class MirrorService:
             if position.height > newest:
                 await asyncio.sleep(GATHER_S)
             await self.feed.reached(position.height)
-            await self.feed.certified(position.height)
+            await self.feed.certified(position.height, hurry=False)
 
     def _next_blocks(
         self, position: _Position, newest: int, certificate: Certificate | None

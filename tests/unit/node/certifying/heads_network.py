@@ -6,12 +6,15 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Executor, Future
 from contextlib import asynccontextmanager
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
 from tests.unit.consortium.heads.world import Honest, header, key_of, name_of, witnesses
 from twinledger.consensus import NodeId
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
+from twinledger.node.certifying.pauses import Pauses
+from twinledger.node.ordering.feed import Feed
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 
@@ -64,8 +67,11 @@ class Network:
         log: Any = SimpleNamespace(last_index=lambda: 1 << 40, note_signed=lambda _: None)
         transport: Any = SimpleNamespace(
             clock=SimpleNamespace(now_us=itertools.count(10**15, 10**6).__next__),
+            announce_at_once=lambda: None,
             peers={
-                node_id(to): SimpleNamespace(cosign=self._line(number, to))
+                node_id(to): SimpleNamespace(
+                    cosign=self._line(number, to), hurry=partial(self._hurry, number, to)
+                )
                 for to in range(len(self.honest))
                 if to != number
             },
@@ -77,7 +83,8 @@ class Network:
             witness=OwnWitness(name=name_of(number), signer=key_of(number), mark=mark),
             threads=HeadThreads(signing=AtOnce(), checks=AtOnce()),
             network=HeadNetwork(transport=transport, queries=queries, leader=lambda: self.leader),
-            feed=SimpleNamespace(certify=lambda _: None),  # type: ignore[arg-type]
+            feed=Feed(0),
+            pauses=Pauses(0),
             sign_again_s=sign_again_s,
             set_number=0,
             diverged=unused,
@@ -92,6 +99,9 @@ class Network:
                 self.nodes[to].received(node_id(sender), batch)
 
         return cosign
+
+    def _hurry(self, sender: int, to: int) -> None:
+        self.nodes[to].received(node_id(sender), CosignatureBatch(hurries=True))
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:

@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.unit.client.looped import looped
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
+from twinledger.node.ordering.feed import Feed
 
 
 class Silent:
@@ -37,7 +38,7 @@ async def test_heads_are_signed_again_while_another_node_leaves_a_question_open(
             queries=Silent(),  # type: ignore[arg-type]
             leader=lambda: None,
         ),
-        feed=unused,
+        feed=Feed(0),
         sign_again_s=0.001,
         set_number=0,
         diverged=unused,
