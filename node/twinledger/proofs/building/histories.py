@@ -10,7 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_proof import encode_path
-from twinledger.ledger.trees.history_tree import HistoryReader, SubtreeId, append, inclusion_proof
+from twinledger.ledger.trees.history_tree import SubtreeId, append, inclusion_proof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import sides_of
 from twinledger.proofs.building.builder import Builder, too_large
@@ -148,7 +148,7 @@ class _Items:
 
 
 @dataclass
-class _Leaves(HistoryReader):
+class _Leaves:
     """The tree over the transactions or receipts of one block."""
 
     hashes: dict[SubtreeId, bytes] = field(default_factory=dict)
