@@ -17,7 +17,7 @@ OUTPUT: Final = "twinledger/client/blocking/generated.py"
 
 Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 
-_ASYNC_ONLY: Final = {"Ledger.pipeline", "Ledger.signed"}
+_ASYNC_ONLY: Final = {"Ledger.pipeline"}
 
 _OWN_BODIES: Final = {
     # Its source may block, so it must be read in the caller's thread and not on the event loop.
@@ -29,7 +29,7 @@ _OWN_BODIES: Final = {
     ) -> Iterator[TransactionResult]:
         \"""As `Ledger.submit_many`; `items` is read in the caller's thread and may block.\"""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        return self._thread.pump(pipeline, window, map(self._async.signed, items))
+        return self._thread.pump(pipeline, window, items)
 """,
 }
 

@@ -240,6 +240,7 @@ class _Connector:
             _logger.warning("cannot save the newest head: %s", error.message)
         finally:
             await self._session.nodes.close()
+            await self._session.streams.close()
 
     async def _refresh_head(self) -> None:
         """Fetches the newest certified head, if there is one, to update the trusted nodes."""

@@ -25,9 +25,11 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.pipeline import Pipeline, Source, TransactionInput, results_of
+from twinledger.client.sending.feeding import results_of
+from twinledger.client.sending.pipeline import Pipeline, Source
 from twinledger.client.sending.sender import Sender, receipt_of
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.signing import sign_together
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.consensus import NodeId
@@ -113,7 +115,14 @@ class Ledger:
         By default it expires after 300 s, or earlier if the consortium's `max_lifetime_us` requires
         it.
         """
-        return self._sender.sign(operations, authors, lifetime_seconds)
+        return self._sender.draft(operations, authors, lifetime_seconds).signed()
+
+    def sign_many(self, items: Sequence[TransactionInput]) -> list[SignedTransaction]:
+        """Signs items like those of `submit_many` without sending them, up to 64 at a time.
+
+        The transactions remain independent, and nodes check them much faster than those of `sign`.
+        """
+        return sign_together([self._sender.draft_of(item) for item in items])
 
     async def submit(
         self,
@@ -133,11 +142,8 @@ class Ledger:
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
             LedgerError: it was refused, and no node has accepted it.
         """
-        return await self.send(
-            self.sign(*operations, authors=authors),
-            certified=certified,
-            timeout_seconds=timeout_seconds,
-        )
+        transaction = await self._sender.sign(operations, authors)
+        return await self._send(transaction, certified, timeout_seconds)
 
     async def send(
         self,
@@ -151,6 +157,11 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does.
         """
+        return await self._send(transaction, certified, timeout_seconds)
+
+    async def _send(
+        self, transaction: SignedTransaction, certified: bool, timeout_seconds: float | None
+    ) -> TransactionReceipt:
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         prove_receipt = self._reads.prove_receipt if certified else None
         return receipt_of(
@@ -235,14 +246,8 @@ class Ledger:
                 single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        async for result in results_of(pipeline, self.signed, items):
+        async for result in results_of(pipeline, items):
             yield result
-
-    def signed(self, item: TransactionInput) -> SignedTransaction:
-        """Returns an item of `submit_many` as a signed transaction."""
-        if isinstance(item, SignedTransaction):
-            return item
-        return self.sign(*([item] if isinstance(item, Operation) else item))
 
     def pipeline(
         self,
@@ -251,7 +256,7 @@ class Ledger:
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: Seconds | None = None,
     ) -> Pipeline:
-        """Returns the pipeline behind `submit_many`, for callers that drive it themselves."""
+        """Returns the pipeline behind `submit_many`, for callers that drive it with `sign_many`."""
         return Pipeline(
             self._session,
             self._reads.prove_receipt,

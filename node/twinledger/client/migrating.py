@@ -98,7 +98,7 @@ class Migration:
         return await self.sender.simulate(transaction, self.timeout_seconds, others)
 
     async def _submit(self, transaction: Sequence[Operation]) -> TransactionReceipt:
-        signed = self.sender.sign(transaction, self.authors)
+        signed = await self.sender.sign(transaction, self.authors)
         return receipt_of(await self.sender.submit(signed, timeout_seconds=self.timeout_seconds))
 
     async def _twin(self, twin_id: str) -> Twin:

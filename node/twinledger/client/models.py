@@ -173,7 +173,7 @@ class Models:
     ) -> None:
         """Registers the models that are not on the ledger, and appends the receipts."""
         for transaction in await self._plan(models, timeout_seconds):
-            signed = self._sender.sign(transaction)
+            signed = await self._sender.sign(transaction)
             status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
             receipts.append(receipt_of(status))
 

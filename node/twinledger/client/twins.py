@@ -163,7 +163,7 @@ class Twins:
             LedgerError: a sample is not valid, and nothing was sent.
         """
         by_series = samples_by_series(samples)
-        recorder = Recorder(self._session, timeout_seconds)
+        recorder = Recorder(self._session, self._sender, timeout_seconds)
         recorder.check(twin_id, by_series)
         recorder.enqueue({twin_id: by_series})
         try:
@@ -183,7 +183,7 @@ class Twins:
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
         each full hour. It tries each transaction for `timeout_seconds`, and then stops.
         """
-        return Batcher(self._session, max_samples, max_age_seconds, timeout_seconds)
+        return Batcher(self._session, self._sender, max_samples, max_age_seconds, timeout_seconds)
 
     async def migrate(
         self,
@@ -252,7 +252,7 @@ class Twins:
         request.send_command.deadline_us = self._session.time.now_us + round(within_seconds * 1e6)
         # With an unproven receipt, a node could have us wait for the answer to another request.
         status = await self._sender.submit(
-            self._sender.sign([request], authors),
+            await self._sender.sign([request], authors),
             Wait.CERTIFIED,
             timeout_seconds,
             prove_receipt=self._reads.prove_receipt,

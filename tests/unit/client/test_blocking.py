@@ -50,7 +50,7 @@ PAIRS = [
 
 # What only makes sense on one side, and where the parameters differ on purpose: a synchronous
 # source of many transactions cannot be asynchronous.
-ONE_SIDED = {"pipeline", "signed", "submit_many"}
+ONE_SIDED = {"pipeline", "submit_many"}
 
 
 def public(face: type) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from tests.unit.twins.models.build import model
 from twinledger.client.models import packed
 from twinledger.client.operations import register_model
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.transactions import sign_transaction
+from twinledger.client.sending.signing import sign_transaction
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.keys import SigningKey

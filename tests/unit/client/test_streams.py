@@ -82,7 +82,7 @@ async def test_a_watch_from_now_on_misses_nothing_when_it_breaks_before_the_firs
         async with aclosing(ledger.watch("pump-7")) as updates:
             waiting = asyncio.ensure_future(anext(updates))
             await until(lambda: bool(second.reads))
-            first.ledger.commit(ledger.signed(_update(2.0)).raw)
+            first.ledger.commit(ledger.sign(_update(2.0)).raw)
             update = await waiting
     assert [request.after.height for request in first.reads + second.reads] == [1, 1]
     assert update.version == 2

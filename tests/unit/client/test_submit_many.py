@@ -23,7 +23,8 @@ from twinledger.client import (
     connect,
     operations,
 )
-from twinledger.client.sending import pipeline, transactions
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
+from twinledger.client.sending import pipeline
 
 TIMEOUT_S = 60.0
 
@@ -63,7 +64,7 @@ async def test_outcomes_belong_to_the_transactions_at_their_positions(
 async def test_one_transaction_that_is_too_large_has_its_outcome_without_any_node(
     node: FakeNode, identity: Identity
 ) -> None:
-    text = "x" * transactions.TRANSACTION_BYTES_MAX
+    text = "x" * TRANSACTION_BYTES_MAX
     large = operations.update_twin("pump-7", [operations.set_property("text", text)])
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many([large])]

@@ -4,7 +4,8 @@ import pytest
 
 from twinledger.client import Code, LedgerError, OutcomeUnknown, SignedTransaction
 from twinledger.client.connection.failures import Expired, NotAccepted, NotReached
-from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, Deliveries
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
+from twinledger.client.sending.transactions import Deliveries
 from twinledger.client.sending.window import Window
 
 BUSY = NotAccepted(Code.POOL_FULL)

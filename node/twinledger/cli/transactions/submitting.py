@@ -31,7 +31,8 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client.connection.ledger_time import LedgerTime
-from twinledger.client.sending.transactions import SignedTransaction, sign_transaction
+from twinledger.client.sending.signing import sign_transaction
+from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger import json_form
 from twinledger.ledger.catalogue.steps import Step
 

@@ -35,7 +35,7 @@ from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.pipeline import Source
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.client.wire import Value
@@ -933,6 +933,13 @@ class SyncLedger:
         """
         return self._async.sign(*operations, authors=authors, lifetime_seconds=lifetime_seconds)
 
+    def sign_many(self, items: Sequence[TransactionInput]) -> list[SignedTransaction]:
+        """Signs items like those of `submit_many` without sending them, up to 64 at a time.
+
+        See `Ledger.sign_many`.
+        """
+        return self._async.sign_many(items)
+
     def submit(
         self,
         *operations: Operation,
@@ -1016,7 +1023,7 @@ class SyncLedger:
     ) -> Iterator[TransactionResult]:
         """As `Ledger.submit_many`; `items` is read in the caller's thread and may block."""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        return self._thread.pump(pipeline, window, map(self._async.signed, items))
+        return self._thread.pump(pipeline, window, items)
 
     def transaction(
         self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None

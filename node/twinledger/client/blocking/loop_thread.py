@@ -11,7 +11,8 @@ from typing import Any, Final, Self, TypeVar
 
 from twinledger.client.connection.failures import client_closed
 from twinledger.client.sending.pipeline import Pipeline
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.signing import Draft, sign_together
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
 
 Result = TypeVar("Result")
@@ -92,27 +93,35 @@ class LoopThread:
                 self.run(items.aclose())
 
     def pump(
-        self, pipeline: Pipeline, window: int, source: Iterable[SignedTransaction]
+        self, pipeline: Pipeline, window: int, source: Iterable[TransactionInput]
     ) -> Iterator[TransactionResult]:
         """Feeds a pipeline from a source that is read in the caller's thread, and yields outcomes.
 
-        An exception of the source is raised after the outcomes of all its earlier items.
+        An exception of the source or of a key is raised after the outcomes of all that was sent.
         """
         failure: Exception | None = None
 
-        def until_it_fails() -> Iterator[SignedTransaction]:
+        def until_it_fails() -> Iterator[Draft | SignedTransaction]:
             nonlocal failure
             try:
-                for transaction in source:  # noqa: UP028 - `yield from` would close the source
-                    yield transaction
+                for item in source:
+                    yield pipeline.draft(item)
             except Exception as error:  # noqa: BLE001 - it is raised below
                 failure = error
 
-        transactions = until_it_fails()
+        def next_chunk(room: int) -> list[SignedTransaction]:
+            nonlocal failure
+            try:
+                return sign_together(_chunk(drafts, room))
+            except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
+                failure = error
+                return []
+
+        drafts = until_it_fails()
         room = window
         self.run(pipeline.__aenter__())
         try:
-            while chunk := _chunk(transactions, room):
+            while chunk := next_chunk(room):
                 outcomes, room = self.run(_exchange(pipeline, chunk))
                 yield from outcomes
             while outcomes := self.run(_rest(pipeline)):

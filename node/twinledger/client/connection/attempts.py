@@ -12,7 +12,8 @@ import random
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar, cast
+from dataclasses import dataclass
+from typing import Final, Generic, TypeVar, cast
 
 from twinledger.client.connection.failures import (
     NO_ANSWER,
@@ -222,6 +223,15 @@ def _explained(refusal: LedgerError, by: Sequence[RemoteNode], *, confirmed: boo
     return LedgerError(refusal.code, f"{refusal.detail}; {diagnosis}")
 
 
+@dataclass(frozen=True, slots=True)
+class Begun(Generic[Answer]):
+    """An attempt that has been running for `seconds`; `resume` waits for its end."""
+
+    node: RemoteNode
+    resume: Callable[[RemoteNode, float], Awaitable[Answer]]
+    seconds: float
+
+
 class Attempts:
     """The attempts of one request.
 
@@ -248,8 +258,12 @@ class Attempts:
         self._tls_error: LedgerError | None = None
         self.refusals: Refusals = Refusals(nodes)
 
-    async def run(self, attempt: Callable[[RemoteNode, float], Awaitable[Answer]]) -> Answer:
-        """Calls `attempt(node, seconds)` until it succeeds.
+    async def run(
+        self,
+        attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
+        first: Begun[Answer] | None = None,
+    ) -> Answer:
+        """Calls `attempt(node, seconds)` until it succeeds, after continuing `first`, if any.
 
         Raises:
             LedgerError: the nodes' final refusal; the TLS error, if that prevents connecting;
@@ -258,11 +272,12 @@ class Attempts:
         tries: dict[asyncio.Task[Answer], RemoteNode] = {}
         try:
             while True:
-                node = self._another(tries.values()) if tries else self.refusals.next()
-                if node is not None:
-                    seconds = min(ATTEMPT_SECONDS, self._deadline.remaining)
-                    tries[asyncio.ensure_future(attempt(node, seconds))] = node
-                for task in await self._ended(tries):
+                begun, first = first or self._next(attempt, tries.values()), None
+                spent = begun.seconds if begun else 0.0
+                if begun is not None:
+                    seconds = min(ATTEMPT_SECONDS - spent, self._deadline.remaining)
+                    tries[asyncio.ensure_future(begun.resume(begun.node, seconds))] = begun.node
+                for task in await self._ended(tries, max(0.0, LATE_SECONDS - spent)):
                     node = tries.pop(task)
                     try:
                         answer = task.result()
@@ -274,17 +289,23 @@ class Attempts:
         finally:
             await cancel_and_wait(*tries)
 
+    def _next(
+        self,
+        attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
+        busy: Collection[RemoteNode],
+    ) -> Begun[Answer] | None:
+        node = self._another(busy) if busy else self.refusals.next()
+        return None if node is None else Begun(node, attempt, 0.0)
+
     def _another(self, busy: Collection[RemoteNode]) -> RemoteNode | None:
         enough = len(busy) == _AT_ONCE or not self._deadline.remaining
         return None if enough else self.refusals.another(busy)
 
     async def _ended(
-        self, tries: Mapping[asyncio.Task[Answer], RemoteNode]
+        self, tries: Mapping[asyncio.Task[Answer], RemoteNode], seconds: float
     ) -> Collection[asyncio.Task[Answer]]:
         """Waits for attempts to end and returns them; returns none if all are late."""
-        ended, _ = await asyncio.wait(
-            tries, timeout=LATE_SECONDS, return_when=asyncio.FIRST_COMPLETED
-        )
+        ended, _ = await asyncio.wait(tries, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
         if not ended:
             # Demote the late nodes, so that other calls do not try them first.
             for late in tries.values():

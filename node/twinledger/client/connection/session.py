@@ -10,6 +10,7 @@ from twinledger.client.connection.all_members import confirmed_height
 from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadline
 from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
+from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
@@ -100,6 +101,7 @@ class Session:
         seen: The minimum height of its reads.
         time: The ledger's time, by which transactions expire.
         limits: Those at the newest certified head or, without one, as a node reports them.
+        streams: The streams that its concurrent submissions share.
     """
 
     nodes: Nodes
@@ -110,6 +112,7 @@ class Session:
     seen: SeenHeight = field(default_factory=SeenHeight)
     time: LedgerTime = field(default_factory=LedgerTime)
     limits: Limits = DEFAULT_LIMITS
+    streams: SharedStreams = field(default_factory=SharedStreams)
 
     def attempts(self, timeout_seconds: float | None) -> Attempts:
         """Returns the attempts for one request, limited by `timeout_seconds`."""

@@ -18,6 +18,7 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.recording import Recorder, Unrecorded
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.totals import HOUR_US
@@ -38,11 +39,12 @@ class Batcher:
     def __init__(
         self,
         session: Session,
+        sender: Sender,
         max_samples: int,
         max_age_seconds: float,
         timeout_seconds: float | None,
     ) -> None:
-        self._recorder = Recorder(session, timeout_seconds)
+        self._recorder = Recorder(session, sender, timeout_seconds)
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds
         self._buffer: dict[str, dict[str, Samples]] = {}

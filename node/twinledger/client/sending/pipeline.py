@@ -8,11 +8,12 @@ whatever is queued when the stream becomes writable; no timer sets its size.
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import Coroutine, Iterable, Sequence
 from typing import TYPE_CHECKING, Annotated, Final, Self, TypeAlias
 
 import grpc.aio
 
+from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import READ_LATER
 from twinledger.client.connection.attempts import LATE_SECONDS, Pauses, Refusals
 from twinledger.client.connection.failures import (
@@ -26,11 +27,10 @@ from twinledger.client.connection.failures import (
 )
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
-from twinledger.client.sending.combined_calls import CombinedCalls
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.signing import Draft
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import Item, TransactionResult, Window
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
@@ -54,16 +54,8 @@ _NODE_UNAVAILABLE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LO
 _PROVEN_AT_ONCE: Final = 8
 """How many receipts are proven concurrently, each with its own call."""
 
-_SIGNED_AT_ONCE: Final = 32
-"""How many transactions are signed in one turn of the event loop: about two milliseconds."""
-
-TransactionInput: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
-"""An item of `submit_many`: a transaction's operations, or a signed transaction."""
-
 Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
 """The items of `submit_many`, which may be endless."""
-
-Signing = Callable[[TransactionInput], SignedTransaction]
 
 
 class Pipeline:
@@ -86,7 +78,6 @@ class Pipeline:
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
-        self._combined_calls = CombinedCalls(wait, self._spawn)
         self._wait = wait
         self._timeout_seconds = (
             session.timeout_seconds if timeout_seconds is None else timeout_seconds
@@ -117,6 +108,11 @@ class Pipeline:
     def room(self) -> int:
         """How many transactions may be added now."""
         return self._window.room
+
+    @checked
+    def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
+        """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
+        return self._sender.draft_of(item)
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
@@ -356,7 +352,6 @@ class Pipeline:
                     item.seconds_left(time.monotonic()),
                     prove_receipt=self._prove_receipt,
                     refused=(node, refusal),
-                    send=self._combined_calls.submit,
                 )
             self._settle(item, status, None)
             if node is self._node and refusal.code not in RETRYABLE:
@@ -383,43 +378,3 @@ class Pipeline:
     def _queue_again(self, item: Item) -> None:
         self._window.queue_again(item)
         self._to_send.set()
-
-
-async def results_of(
-    pipeline: Pipeline,
-    signed: Signing,
-    items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
-) -> AsyncGenerator[TransactionResult, None]:
-    """Feeds `items` into the pipeline, and yields each result when known, in any order.
-
-    Raises:
-        LedgerError: nothing can be sent at all.
-    """
-    async with pipeline:
-        feeding = asyncio.create_task(_feed(pipeline, signed, items))
-        feeding.add_done_callback(lambda _: pipeline.end())
-        try:
-            while results := await pipeline.take():
-                for result in results:
-                    yield result
-            await feeding
-        finally:
-            # Its error has been raised above, or the caller has gone away.
-            await cancel_and_wait(feeding)
-
-
-async def _feed(
-    pipeline: Pipeline,
-    signed: Signing,
-    items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
-) -> None:
-    if isinstance(items, AsyncIterable):
-        async for item in items:
-            await pipeline.wait_room()
-            pipeline.add([signed(item)])
-        return
-    for count, item in enumerate(items, 1):
-        await pipeline.wait_room()
-        pipeline.add([signed(item)])
-        if count % _SIGNED_AT_ONCE == 0:
-            await asyncio.sleep(0)

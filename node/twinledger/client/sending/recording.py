@@ -98,10 +98,10 @@ class _Batch(NamedTuple):
 class Recorder:
     """A queue of samples for one task to send."""
 
-    def __init__(self, session: Session, timeout_seconds: float | None) -> None:
+    def __init__(self, session: Session, sender: Sender, timeout_seconds: float | None) -> None:
         """The timeout applies to each transaction."""
         self._session = session
-        self._sender = Sender(session)
+        self._sender = sender
         self._timeout_seconds = timeout_seconds
         self._queue = deque[list[_Batch]]()
         """The batches of each transaction that is not settled yet."""
@@ -170,7 +170,7 @@ class Recorder:
     async def _commit(self, batches: list[_Batch]) -> TransactionReceipt:
         operations = operations_of(batches)
         while True:
-            self._in_flight = transaction = self._sender.sign(operations)
+            self._in_flight = transaction = await self._sender.sign(operations)
             try:
                 status = await self._sender.submit(
                     transaction, timeout_seconds=self._timeout_seconds

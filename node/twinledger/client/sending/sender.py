@@ -1,11 +1,17 @@
-"""Signs transactions, and sends one at a time until a node reports its outcome."""
+"""Signs transactions, and sends each until a node reports its outcome."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+import time
+from collections.abc import Awaitable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
 
+from twinledger.client.connection.attempts import Begun
 from twinledger.client.connection.failures import Expired, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import (
     ProveReceipt,
@@ -15,17 +21,16 @@ from twinledger.client.records.receipts import (
     Wait,
 )
 from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.transactions import SignedTransaction, check_size, sign_transaction
+from twinledger.client.sending.signing import Draft, SigningQueue
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2
 
-Send = Callable[
-    [RemoteNode, SignedTransaction, float], Awaitable[ledger_service_pb2.TransactionStatus]
-]
-"""Submits a transaction to a node, with a timeout in seconds; returns its status there."""
+_UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
+"""The longest that a call waits on a stream before it is woken."""
 
 
 class Sender:
@@ -33,18 +38,31 @@ class Sender:
 
     def __init__(self, session: Session) -> None:
         self._session = session
+        self._signing = SigningQueue()
 
-    def sign(
+    def draft(
         self,
         operations: Sequence[Operation],
         authors: Sequence[Identity] = (),
         lifetime_seconds: float | None = None,
-    ) -> SignedTransaction:
-        """Signs a transaction as `authors`, or as this client's identity when none is named."""
+    ) -> Draft:
+        """Builds a transaction of `authors`, or of this client's identity when none is named."""
         if not authors and self._session.identity:
             authors = (self._session.identity,)
         expires_at_us = self._session.time.expiry_us(lifetime_seconds)
-        return sign_transaction(self._session.chain_id, authors, operations, expires_at_us)
+        return Draft(self._session.chain_id, authors, operations, expires_at_us)
+
+    def draft_of(self, item: TransactionInput) -> Draft | SignedTransaction:
+        """Builds the transaction of an item of `submit_many`, unless it is signed already."""
+        if isinstance(item, SignedTransaction):
+            return item
+        return self.draft([item] if isinstance(item, Operation) else item)
+
+    def sign(
+        self, operations: Sequence[Operation], authors: Sequence[Identity] = ()
+    ) -> Awaitable[SignedTransaction]:
+        """Builds a transaction as `draft` does, and signs it with those of concurrent calls."""
+        return self._signing.signed(self.draft(operations, authors))
 
     def signer(self, author: Identity | None = None) -> Signer:
         """Returns `author` as a signer, or else this client's identity.
@@ -67,9 +85,12 @@ class Sender:
         *,
         prove_receipt: ProveReceipt | None = None,
         refused: tuple[RemoteNode, LedgerError] | None = None,
-        send: Send | None = None,
     ) -> TransactionStatus:
         """Sends the same signed bytes to node after node, until one reports their status.
+
+        Nearly always the first node does. So a busy client writes the transaction to that node's
+        stream and waits without a task or a timer. Only if no good answer comes within a second
+        does `_try_nodes` take over, and it continues that attempt as its first.
 
         Args:
             transaction: The signed transaction.
@@ -77,7 +98,6 @@ class Sender:
             timeout_seconds: How long to try.
             prove_receipt: Proves the receipt; None to trust the node.
             refused: A node that has already refused it, with the reason; other nodes are asked.
-            send: Sends it, with the same `wait`; None to use a `Submit` call of its own.
 
         Raises:
             NoEffect: it is in a block but had no effect, or it has expired and is in none.
@@ -85,45 +105,99 @@ class Sender:
             LedgerError: every node that it was sent to refused it.
         """
         check_size(len(transaction.raw))
-        request = ledger_service_pb2.SubmitRequest(
-            transaction=transaction.raw, wait_for=wait.to_message()
-        )
+        session, streamed = self._session, None
+        seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
+        session.streams.calls += 1
+        transaction.deliveries.start_trying()
+        try:
+            if refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX:
+                node = session.nodes.current
+                streamed = session.streams.send(node, transaction.raw, wait.to_message())
+            if streamed is not None:
+                transaction.deliveries.begin()
+                await streamed.woken
+                if isinstance(answer := streamed.answer, ledger_service_pb2.SubmitResult):
+                    with suppress(LedgerError):  # `_try_nodes` meets it again, and handles it
+                        if answer.HasField("status"):
+                            return self._taken(status_of(transaction, answer.status, wait), node)
+            return await self._try_nodes(
+                transaction, wait, seconds, prove_receipt, refused, streamed
+            )
+        except LedgerError as error:
+            failure = error
+        finally:
+            session.streams.calls -= 1
+            transaction.deliveries.stop_trying()
+            if streamed is not None:
+                streamed.forget()
+        outcome = transaction.ended(failure)
+        if outcome is failure:
+            raise failure
+        raise outcome from failure
 
-        async def attempt(node: RemoteNode, seconds: float) -> TransactionStatus:
-            with transaction.delivery(node.address):
-                if send is None:
-                    message = (await node.ledger.Submit(request, timeout=seconds)).status
+    async def _try_nodes(
+        self,
+        transaction: SignedTransaction,
+        wait: Wait,
+        seconds: float,
+        prove_receipt: ProveReceipt | None,
+        refused: tuple[RemoteNode, LedgerError] | None,
+        streamed: Streamed | None,
+    ) -> TransactionStatus:
+        async def attempt(
+            node: RemoteNode, seconds: float, begun: Streamed | None = None
+        ) -> TransactionStatus:
+            with transaction.delivery(node.address, is_counted=begun is not None):
+                if begun is None:
+                    message = await self._send(node, transaction, wait, seconds)
                 else:
-                    message = await send(node, transaction, seconds)
+                    message = await begun.status(seconds)
             status = status_of(transaction, message, wait)
             if prove_receipt is not None:
                 status = await prove_receipt(status, seconds)
-            self._session.note(status.receipt, node)
-            if status.receipt is not None:
-                receipt_of(status)
-            return status
+            return self._taken(status, node)
 
-        attempts = self._session.attempts(timeout_seconds)
+        first = None
+        if streamed is not None:
+            spent = time.monotonic() - streamed.sent_at
+            first = Begun(streamed.stream.node, partial(attempt, begun=streamed), spent)
+            seconds -= spent
+        attempts = self._session.attempts(seconds)
         if refused:
             attempts.refusals.note(*refused)
         try:
-            with transaction.deliveries.while_trying():
-                return await attempts.run(attempt)
+            return await attempts.run(attempt, first)
         except asyncio.CancelledError:
             if attempts.refusals.best is not None:
                 transaction.deliveries.leave_open()
             raise
-        except LedgerError as failure:
-            error = transaction.ended(failure)
-            if error is failure:
-                raise
-            raise error from failure
+
+    async def _send(
+        self, node: RemoteNode, transaction: SignedTransaction, wait: Wait, seconds: float
+    ) -> ledger_service_pb2.TransactionStatus:
+        """Submits a transaction to one node: over its stream if the client is busy."""
+        raw, wait_for = transaction.raw, wait.to_message()
+        streamed = self._session.streams.send(node, raw, wait_for)
+        if streamed is None:
+            request = ledger_service_pb2.SubmitRequest(transaction=raw, wait_for=wait_for)
+            return (await node.ledger.Submit(request, timeout=seconds)).status
+        try:
+            return await streamed.status(seconds)
+        finally:
+            streamed.forget()
+
+    def _taken(self, status: TransactionStatus, node: RemoteNode) -> TransactionStatus:
+        """Notes the height of a node's answer and returns the answer, or raises `Rejected`."""
+        self._session.note(status.receipt, node)
+        if status.receipt is not None:
+            receipt_of(status)
+        return status
 
     async def commit(
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
     ) -> TransactionReceipt:
         """Signs and submits a single operation, and returns its receipt. Raises like `submit`."""
-        transaction = self.sign([operation], authors)
+        transaction = await self.sign([operation], authors)
         return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
 
     async def simulate(
@@ -165,16 +239,22 @@ def status_of(
         LedgerError: ANSWER_UNPROVEN if the answer does not match the request.
     """
     status = TransactionStatus.from_message(message)
-    receipt, label = status.receipt, f"transaction {transaction.id.hex()}"
+    receipt = status.receipt
     if transaction.id != status.transaction_id or (
         receipt and receipt.transaction_id != transaction.id
     ):
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"it is about a transaction other than {label}")
+        detail = f"it is about a transaction other than {_label(transaction)}"
+        raise LedgerError(Code.ANSWER_UNPROVEN, detail)
     if status.stage is Stage.EXPIRED:
-        raise Expired(label)
+        raise Expired(_label(transaction))
     if receipt is None and not (wait is Wait.NONE and status.stage is Stage.PENDING):
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"{label} is {status.stage} without a receipt")
+        detail = f"{_label(transaction)} is {status.stage} without a receipt"
+        raise LedgerError(Code.ANSWER_UNPROVEN, detail)
     return status
+
+
+def _label(transaction: SignedTransaction) -> str:
+    return f"transaction {transaction.id.hex()}"
 
 
 def receipt_of(status: TransactionStatus) -> TransactionReceipt:

@@ -1,33 +1,17 @@
 """A transaction of this client: signed once, and sent as often as necessary."""
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import Microseconds
 from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfirmed, from_answer
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.operations import Operation
-from twinledger.credentials.identity import Identity
-from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.keys import SUITE_ED25519
-from twinledger.ledger.limits import RANGES
-from twinledger.ledger.transaction import (
-    SALT_SIZE,
-    Author,
-    assemble,
-    build_body,
-    signature,
-    transaction_id,
-)
-from twinledger.twins.operations import registry
-
-TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
-"""The largest transaction that any consortium can permit."""
 
 _KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})
 
@@ -52,14 +36,13 @@ class Deliveries:
         """Makes a pickled transaction count as sent, because the original may be sent later."""
         return Deliveries, (1,)
 
-    @contextmanager
-    def while_trying(self) -> Iterator[None]:
-        """Counts as a delivery while a call keeps trying, since it may yet send the transaction."""
+    def start_trying(self) -> None:
+        """Counts a call as a delivery while it keeps trying, since it may yet send it."""
         self.open += 1
-        try:
-            yield
-        finally:
-            self.open -= 1
+
+    def stop_trying(self) -> None:
+        """Records the end of such a call."""
+        self.open -= 1
 
     def begin(self) -> None:
         """Records that the transaction is about to be sent to a node."""
@@ -100,13 +83,14 @@ class SignedTransaction:
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
 
     @contextmanager
-    def delivery(self, address: str) -> Iterator[None]:
-        """Wraps the call that sends it to the node at `address`, and counts the delivery.
+    def delivery(self, address: str, *, is_counted: bool = False) -> Iterator[None]:
+        """Wraps the call that sends it to the node at `address`, and counts the delivery once.
 
         Raises:
             LedgerError: for any failure of the call.
         """
-        self.deliveries.begin()
+        if not is_counted:
+            self.deliveries.begin()
         try:
             yield
         except Exception as error:
@@ -127,6 +111,10 @@ class SignedTransaction:
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
         return OutcomeUnknown(self, failure.summary.removesuffix("."))
+
+
+TransactionInput: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
+"""An item of `submit_many`: a transaction's operations, or a signed transaction."""
 
 
 class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transaction
@@ -158,36 +146,3 @@ def check_size(size: int) -> None:
     if size > TRANSACTION_BYTES_MAX:
         detail = f"{size} of {TRANSACTION_BYTES_MAX} bytes, the protocol's hard limit"
         raise LedgerError(Code.TOO_LARGE, detail)
-
-
-def sign_transaction(
-    chain_id: bytes,
-    authors: Sequence[Identity],
-    operations: Sequence[Operation],
-    expires_at_us: int,
-) -> SignedTransaction:
-    """Signs a transaction.
-
-    Args:
-        chain_id: The id of its chain, 32 bytes.
-        authors: The signers, in order; the first one's member owns any twin that is created.
-        operations: The operations, which are executed in order, all or none.
-        expires_at_us: The last block time at which it may be executed.
-
-    Raises:
-        LedgerError: NO_OPERATIONS, or BAD_REQUEST without an author.
-    """
-    if not operations:
-        raise LedgerError(Code.NO_OPERATIONS)
-    if not authors:
-        raise LedgerError(Code.BAD_REQUEST, "nobody signs: connect with an identity, or name one")
-    named = [_author(author) for author in authors]
-    body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
-    raw = assemble(body, [signature(body, author.key) for author in authors])
-    may_end_keys = any(registry.may_end_keys(each) for each in operations)
-    deliveries = Deliveries(may_end_keys=may_end_keys)
-    return SignedTransaction(transaction_id(body), raw, expires_at_us, deliveries)
-
-
-def _author(identity: Identity) -> Author:
-    return Author(names.IdentityName(identity.name), identity.public_key, SUITE_ED25519)

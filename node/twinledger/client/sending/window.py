@@ -7,19 +7,15 @@ Positions and deadlines both ascend in the order in which transactions were adde
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from twinledger.client.connection.failures import NoEffect
-from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
-from twinledger.client.sending.transactions import (
+from twinledger.client.connection.shared_streams import (
+    MESSAGE_TRANSACTIONS_MAX,
     TRANSACTION_BYTES_MAX,
-    SignedTransaction,
-    check_size,
 )
+from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
+from twinledger.client.sending.transactions import SignedTransaction, check_size
 from twinledger.ledger.errors import Code, LedgerError
-
-MESSAGE_TRANSACTIONS_MAX: Final = 256
-"""The most transactions in a message; its bytes are also limited to one transaction's maximum."""
 
 
 @dataclass(frozen=True, slots=True)

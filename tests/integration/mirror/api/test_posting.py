@@ -7,7 +7,7 @@ import requests
 
 from tests.integration.mirror.api.rig import Rig
 from twinledger.client import operations as op
-from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

@@ -17,7 +17,7 @@ from tests.unit.client.recording.recorded import (
 from twinledger.client import Code, Identity, LedgerError, RecordingError, Samples
 from twinledger.client.connection import ledger_time
 from twinledger.client.sending.recording import operations_of, pack
-from twinledger.client.sending.transactions import sign_transaction
+from twinledger.client.sending.signing import sign_transaction
 from twinledger.execution.prepare import prepare
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.twins.totals import HOUR_US

@@ -1,0 +1,240 @@
+"""Carries the transactions of concurrent calls over one `SubmitStream` to each node.
+
+A gRPC call costs both sides several times as much as the transaction in it. So a busy client writes
+whatever is waiting into one message, and hands each result to the call that waits for it. Nothing
+here retries: a stream is only another means for one attempt, and its failure is that of each
+attempt on it.
+
+A node reserves room for a stream as long as it is open, so only a busy client has one.
+"""
+
+import asyncio
+import time
+from itertools import chain, islice
+from typing import TYPE_CHECKING, Final
+
+import grpc.aio
+
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS
+from twinledger.client.connection.failures import (
+    FinalStatus,
+    cancel_and_wait,
+    from_answer,
+    from_message,
+    is_unread,
+)
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import RANGES
+from twinledger.v1 import ledger_service_pb2 as pb
+
+if TYPE_CHECKING:
+    Call = grpc.aio.StreamStreamCall[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
+
+MESSAGE_TRANSACTIONS_MAX: Final = 256
+"""The most transactions in a message; its bytes are also limited to one transaction's maximum."""
+TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
+"""The largest transaction that any consortium can permit."""
+
+BUSY_CALLS: Final = 4
+"""With this many submissions at once a client opens a stream."""
+
+SLOW_SECONDS: Final = 1.0
+"""How long a call waits for its answer without a timer of its own."""
+
+CHECK_SECONDS: Final = 0.1
+"""How often a stream looks for slow answers. It is closed when it was unused for so long."""
+
+
+class Streamed:
+    """One attempt to submit a transaction over a stream. Its caller must `forget` it in the end.
+
+    Attributes:
+        answer: The node's result or the stream's failure, once there is one.
+        woken: Done when there is an answer, or when none came within SLOW_SECONDS.
+        sequence: Its number on the stream; None until it is written.
+    """
+
+    __slots__ = ("answer", "raw", "sent_at", "sequence", "stream", "wait_for", "woken")
+
+    def __init__(self, stream: "_Stream", raw: bytes, wait_for: pb.WaitFor.ValueType) -> None:
+        self.stream = stream
+        self.raw = raw
+        self.wait_for = wait_for
+        self.sent_at = time.monotonic()
+        self.sequence: int | None = None
+        self.answer: pb.SubmitResult | LedgerError | None = None
+        self.woken: asyncio.Future[None] = stream.loop.create_future()
+
+    def wake(self) -> None:
+        """Wakes the caller, unless it is awake or was cancelled."""
+        if not self.woken.done():
+            self.woken.set_result(None)
+
+    async def status(self, seconds: float) -> pb.TransactionStatus:
+        """Waits for the transaction's status, as `Submit` would.
+
+        Raises:
+            LedgerError: the node refused it, the stream failed, or the time has passed.
+        """
+        try:
+            async with asyncio.timeout(seconds):
+                while self.answer is None:
+                    self.woken = self.stream.loop.create_future()
+                    await self.woken
+        except TimeoutError:
+            detail = f"{self.stream.node.address}: Deadline Exceeded"
+            raise LedgerError(Code.CONNECTION_LOST, detail) from None
+        if isinstance(self.answer, LedgerError):
+            raise self.answer
+        if self.answer.HasField("error"):
+            raise from_message(self.answer.error)
+        return self.answer.status
+
+    def forget(self) -> None:
+        """Ends the attempt. The transaction is not written any more, and its answer is ignored."""
+        if self.sequence is None:
+            self.stream.unwritten.pop(self, None)
+        else:
+            self.stream.written.pop(self.sequence, None)
+
+
+class _Stream:
+    """One stream to one node, from its first transaction until it is idle or fails.
+
+    It holds only attempts whose callers still wait, so it needs no bound of its own.
+
+    Attributes:
+        unwritten: The attempts that wait for the next message, oldest first.
+        written: Those that wait for an answer, by sequence number.
+    """
+
+    def __init__(self, node: RemoteNode) -> None:
+        self.node = node
+        self.loop = asyncio.get_running_loop()
+        self.unwritten: dict[Streamed, None] = {}
+        self.written: dict[int, Streamed] = {}
+        self.has_ended = False
+        self._to_write = asyncio.Event()
+        self._heard_at = self._checked_at = time.monotonic()
+
+    def add(self, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed:
+        """Queues a transaction for the next message."""
+        streamed = Streamed(self, raw, wait_for)
+        if not self.unwritten:
+            self._to_write.set()
+        self.unwritten[streamed] = None
+        return streamed
+
+    async def run(self) -> None:
+        """Opens the stream, and keeps it until it is of no more use."""
+        final_status, tasks = FinalStatus(), list[asyncio.Task[None]]()
+        try:
+            # The type stubs only know the variant that takes an iterator.
+            call = final_status.of(self.node.ledger.SubmitStream())  # type: ignore[call-arg]
+            reader = asyncio.create_task(self._read(call))
+            reader.add_done_callback(lambda _: call.cancel())
+            tasks = [reader, asyncio.create_task(self._write(call))]
+            while not reader.done() and self._check():
+                await asyncio.wait([reader], timeout=CHECK_SECONDS)
+            if reader.done() and not reader.cancelled():
+                reader.result()
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            self.end(from_answer(final_status.instead_of(error), self.node.address))
+        finally:
+            self.end()
+            await cancel_and_wait(*tasks)
+
+    def end(self, failure: LedgerError | None = None) -> None:
+        """Takes no more transactions, and fails the attempts that have no answer."""
+        self.has_ended = True
+        failure = failure or LedgerError(Code.CONNECTION_LOST, f"{self.node.address} hung up")
+        # The node may have accepted some transactions before it refused the rest.
+        kind = type(failure) if is_unread(failure) else LedgerError
+        for streamed in chain(self.written.values(), self.unwritten):
+            streamed.answer = kind(failure.code, failure.detail, failure.retry_after_us)
+            streamed.wake()
+        self.written.clear()
+        self.unwritten.clear()
+
+    def _check(self) -> bool:
+        """Wakes the callers whose answers became slow; returns whether the stream is still of use.
+
+        A stream that answers nothing for as long as an attempt may take is given up, because new
+        transactions would keep it open for ever.
+        """
+        before, now = self._checked_at, time.monotonic()
+        self._checked_at = now
+        for streamed in chain(self.written.values(), self.unwritten):
+            if streamed.sent_at > now - SLOW_SECONDS:
+                break
+            if streamed.sent_at > before - SLOW_SECONDS:
+                streamed.wake()
+        is_awaited = self.written or self.unwritten
+        return now - self._heard_at < (ATTEMPT_SECONDS if is_awaited else CHECK_SECONDS)
+
+    async def _write(self, call: "Call") -> None:
+        sequence = 0
+        while True:
+            while not self.unwritten:
+                self._to_write.clear()
+                await self._to_write.wait()
+            message = self._next_message()
+            for streamed in message:
+                del self.unwritten[streamed]
+                self.written[sequence], streamed.sequence = streamed, sequence
+                sequence += 1
+            raws, wait_for = [each.raw for each in message], message[0].wait_for
+            await call.write(pb.SubmitStreamRequest(transactions=raws, wait_for=wait_for))
+
+    def _next_message(self) -> list[Streamed]:
+        """Returns the oldest transactions that fit one message and wait for the same stage."""
+        message, size = list[Streamed](), 0
+        for streamed in islice(self.unwritten, MESSAGE_TRANSACTIONS_MAX):
+            size += len(streamed.raw)
+            if message and (
+                size > TRANSACTION_BYTES_MAX or streamed.wait_for != message[0].wait_for
+            ):
+                break
+            message.append(streamed)
+        return message
+
+    async def _read(self, call: "Call") -> None:
+        async for response in call:
+            now = time.monotonic()
+            for result in response.results:
+                streamed = self.written.pop(result.sequence, None)
+                if streamed is not None:
+                    self._heard_at, streamed.answer = now, result
+                    streamed.wake()
+
+
+class SharedStreams:
+    """The streams of one client, at most one for each node.
+
+    Attributes:
+        calls: The number of submissions that are running; `Sender` counts them.
+    """
+
+    def __init__(self) -> None:
+        self.calls = 0
+        self._newest: dict[str, _Stream] = {}
+        self._running: dict[asyncio.Task[None], _Stream] = {}
+
+    def send(self, node: RemoteNode, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed | None:
+        """Queues a transaction for `node`; returns None if it needs a call of its own instead."""
+        stream = self._newest.get(node.address)
+        if stream is None or stream.has_ended or stream.node is not node:
+            if self.calls < BUSY_CALLS:
+                return None
+            stream = self._newest[node.address] = _Stream(node)
+            task = asyncio.create_task(stream.run())
+            self._running[task] = stream
+            task.add_done_callback(self._running.pop)
+        return stream.add(raw, wait_for)
+
+    async def close(self) -> None:
+        """Ends all streams, and fails the attempts on them."""
+        for stream in self._running.values():
+            stream.end()  # its task may not have started
+        await cancel_and_wait(*self._running)

@@ -1,0 +1,152 @@
+"""Builds transactions and signs them, several with one signature where that is possible.
+
+A `Draft` is a body that is not signed yet. Drafts of the same authors that wait at the same moment
+are signed as a group (``ledger.trees.signed_group``), which spares every node all checks but one.
+No draft waits for others to come.
+"""
+
+import asyncio
+import os
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.operations import Operation
+from twinledger.client.sending.transactions import Deliveries, SignedTransaction
+from twinledger.credentials.identity import Identity
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.keys import SUITE_ED25519
+from twinledger.ledger.limits import RANGES
+from twinledger.ledger.transaction import (
+    SALT_SIZE,
+    Author,
+    assemble,
+    build_body,
+    signature,
+    transaction_id,
+)
+from twinledger.ledger.trees.signed_group import SIGNATURE_BYTES_MAX, TRANSACTIONS_MAX, sign_group
+from twinledger.twins.operations import registry
+
+_GROUPED_BYTES_MAX: Final = RANGES["max_transaction_bytes"][0]
+"""A larger transaction is signed alone, because a path might take it over a consortium's limit."""
+_FRAMING_BYTES: Final = 4
+"""The most that protobuf adds to the body and to each signature of such a transaction."""
+
+
+class Draft:
+    """A transaction that is complete but for its signatures."""
+
+    __slots__ = ("authors", "body", "expires_at_us", "id", "may_end_keys")
+
+    def __init__(
+        self,
+        chain_id: bytes,
+        authors: Sequence[Identity],
+        operations: Sequence[Operation],
+        expires_at_us: int,
+    ) -> None:
+        """Builds the body.
+
+        Args:
+            chain_id: The id of its chain, 32 bytes.
+            authors: The signers, in order; the first one's member owns any twin that is created.
+            operations: The operations, which are executed in order, all or none.
+            expires_at_us: The last block time at which it may be executed.
+
+        Raises:
+            LedgerError: NO_OPERATIONS, or BAD_REQUEST without an author.
+        """
+        if not operations:
+            raise LedgerError(Code.NO_OPERATIONS)
+        if not authors:
+            detail = "nobody signs: connect with an identity, or name one"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        named = [Author(names.IdentityName(a.name), a.public_key, SUITE_ED25519) for a in authors]
+        self.body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
+        self.id = transaction_id(self.body)
+        self.authors = authors
+        self.expires_at_us = expires_at_us
+        self.may_end_keys = any(map(registry.may_end_keys, operations))
+
+    @property
+    def has_room_for_paths(self) -> bool:
+        """Whether it fits every consortium's limit with the longest signatures."""
+        signatures = len(self.authors) * (SIGNATURE_BYTES_MAX + _FRAMING_BYTES)
+        return _FRAMING_BYTES + len(self.body) + signatures <= _GROUPED_BYTES_MAX
+
+    def signed(self) -> SignedTransaction:
+        """Signs it alone."""
+        return self.with_signatures([signature(self.body, author.key) for author in self.authors])
+
+    def with_signatures(self, signatures: Sequence[bytes]) -> SignedTransaction:
+        """Returns the transaction with its authors' signatures, in order."""
+        raw, deliveries = assemble(self.body, signatures), Deliveries(0, self.may_end_keys)
+        return SignedTransaction(self.id, raw, self.expires_at_us, deliveries)
+
+
+def sign_transaction(
+    chain_id: bytes,
+    authors: Sequence[Identity],
+    operations: Sequence[Operation],
+    expires_at_us: int,
+) -> SignedTransaction:
+    """Builds a transaction and signs it alone. Arguments and errors are those of `Draft`."""
+    return Draft(chain_id, authors, operations, expires_at_us).signed()
+
+
+def sign_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
+    """Returns the items in their order, with the drafts signed in as few groups as possible."""
+    signed: dict[Draft, SignedTransaction] = {}
+    for group in _groups([item for item in items if isinstance(item, Draft)]):
+        signed.update(zip(group, _sign(group), strict=True))
+    return [signed[item] if isinstance(item, Draft) else item for item in items]
+
+
+def _groups(drafts: Sequence[Draft]) -> list[list[Draft]]:
+    """Splits drafts into groups that each have the same authors and fit one tree."""
+    alike: dict[object, list[Draft]] = {}
+    for draft in drafts:
+        # By `id`, because a key that is kept elsewhere need not be hashable.
+        authors = tuple(map(id, draft.authors)) if draft.has_room_for_paths else draft
+        alike.setdefault(authors, []).append(draft)
+    return [
+        each[start : start + TRANSACTIONS_MAX]
+        for each in alike.values()
+        for start in range(0, len(each), TRANSACTIONS_MAX)
+    ]
+
+
+def _sign(group: Sequence[Draft]) -> list[SignedTransaction]:
+    if len(group) == 1:
+        return [group[0].signed()]
+    ids = [draft.id for draft in group]
+    by_author = [sign_group(ids, author.key) for author in group[0].authors]
+    return list(map(Draft.with_signatures, group, zip(*by_author, strict=True)))
+
+
+class SigningQueue:
+    """Signs together the drafts that tasks hand in during one turn of the event loop."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[Draft, asyncio.Future[SignedTransaction]] = {}
+
+    def signed(self, draft: Draft) -> "asyncio.Future[SignedTransaction]":
+        """Returns the future of the signed transaction. If it is cancelled, nothing is signed."""
+        loop = asyncio.get_running_loop()
+        if not self._waiting:
+            loop.call_soon(self._sign_waiting)
+        future = self._waiting[draft] = loop.create_future()
+        return future
+
+    def _sign_waiting(self) -> None:
+        waiting, self._waiting = self._waiting, {}
+        for group in _groups([draft for draft, future in waiting.items() if not future.done()]):
+            try:
+                transactions = _sign(group)
+            except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
+                for draft in group:
+                    waiting[draft].set_exception(error)
+            else:
+                for draft, transaction in zip(group, transactions, strict=True):
+                    waiting[draft].set_result(transaction)
