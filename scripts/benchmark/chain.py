@@ -165,7 +165,7 @@ class Chain:
     def execute(self, entry: Entry) -> Execution:
         """Executes a log entry."""
         parent = Parent.of(self.stores.chain.header(self.height))
-        done = step(parent, self.stores.chain, Block.of(entry), self.genesis.chain_id)
+        done = step(parent, self.stores.chain.parent_state, Block.of(entry), self.genesis.chain_id)
         self.stores.chain.apply(done)
         return done
 

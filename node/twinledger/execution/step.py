@@ -201,4 +201,4 @@ class _NoPages:
     """The page reader for genesis, before which there is no tree."""
 
     def tree_page(self, key: PageKey) -> Page:
-        raise LedgerError(Code.INTERNAL, f"genesis has no page {key} to read")
+        raise LedgerError(Code.INTERNAL, f"genesis has no page {key!r} to read")

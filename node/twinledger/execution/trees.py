@@ -7,17 +7,22 @@ twins' records, which are leaves of the state tree.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import Overlay
-from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate, update
-from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
+from twinledger.ledger.trees.state_tree import (
+    Change,
+    PageReader,
+    PageWriter,
+    TreeUpdate,
+    state_change,
+)
+from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_keys import twin_key
-from twinledger.twins.state_kinds import leaf_position, twin_leaf
-from twinledger.twins.tree import TwinLeaf, update_tree
+from twinledger.twins.state_kinds import TwinLeafKind, kind_of
+from twinledger.twins.tree import leaf_change, leaf_deletion
 
 
 def update_trees(
@@ -38,33 +43,37 @@ def update_trees(
         LedgerError: DATA_DAMAGED if a page does not match the hash in the page above it; INTERNAL
             if an operation wrote a key of no known state kind.
     """
-    pages: dict[PageKey, Page] = {}
-    stale: list[PageKey] = []
+    writer = PageWriter(reader, height)
     own, leaves = _changes_by_tree(draft)
-    for twin_id, changes in sorted(leaves.items()):
-        tree_update = _update_twin(reader, twin_id, height, changes, draft)
-        if tree_update is not None:
-            pages.update(tree_update.pages)
-            stale += tree_update.stale
-            own.append(twin_key(twin_id))
-    state = update(reader, parent, height, {key: _encode_in(draft, key) for key in own})
-    return TreeUpdate(state.root, {**pages, **state.pages}, (*stale, *state.stale))
+    for twin_id in sorted(leaves):
+        twin = load_twin(draft, twin_id)
+        previous = twin.property_root
+        root = writer.change_twin(twin_id, previous, twin.property_height, leaves[twin_id])
+        if root != previous:
+            key = twin_key(twin_id)
+            draft.put(key, twin.with_tree(root, height))
+            own.add(key)
+    return writer.finish(parent, [state_change(key, _encode_in(draft, key)) for key in sorted(own)])
 
 
-def _changes_by_tree(
-    draft: Overlay,
-) -> tuple[list[bytes], dict[TwinId, dict[bytes, TwinLeaf | None]]]:
+def _changes_by_tree(draft: Overlay) -> tuple[set[bytes], dict[TwinId, list[Change]]]:
     """Returns the changed keys of the state tree, and the changes to each twin's tree."""
-    own: list[bytes] = []
-    leaves: dict[TwinId, dict[bytes, TwinLeaf | None]] = {}
+    own: set[bytes] = set()
+    leaves: dict[TwinId, list[Change]] = {}
     for key in draft.entries:
-        position = leaf_position(key, Code.INTERNAL)
-        if position is None:
-            own.append(key)
+        offer_interpreter_lock()
+        kind = kind_of(key, Code.INTERNAL)
+        if not isinstance(kind, TwinLeafKind):
+            own.add(key)
+            continue
+        twin_id, leaf_key = kind.position(key, Code.INTERNAL)
+        raw = draft.get(key)
+        if raw is None:
+            change = leaf_deletion(leaf_key)
         else:
-            raw = draft.get(key)
-            leaf = None if raw is None else twin_leaf(position.key, raw)
-            leaves.setdefault(position.twin_id, {})[position.key] = leaf
+            salt, record = kind.take_salt(raw)
+            change = leaf_change(leaf_key, salt, record)
+        leaves.setdefault(twin_id, []).append(change)
     return own, leaves
 
 
@@ -74,18 +83,3 @@ def _encode_in(draft: Overlay, key: bytes) -> bytes | None:
     if raw is not None:
         draft.put(key, raw)
     return raw
-
-
-def _update_twin(
-    reader: PageReader,
-    twin_id: TwinId,
-    height: int,
-    changes: Mapping[bytes, TwinLeaf | None],
-    draft: Overlay,
-) -> TreeUpdate | None:
-    twin = load_twin(draft, twin_id)
-    tree_update = update_tree(reader, twin_id, twin.tree, height, changes)
-    if tree_update is not None:
-        after = twin.with_tree(Branch(tree_update.root, height))
-        draft.put(twin_key(twin_id), after)
-    return tree_update

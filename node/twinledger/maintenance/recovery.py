@@ -192,7 +192,7 @@ def _execute_committed(folder: DataFolder, stores: Stores) -> None:
         return
     parent = Parent.of(chain.header(applied))
     for entry in _entries(stores, applied, _committed(stores)):
-        execution = step(parent, chain, Block.of(entry), folder.chain_id)
+        execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         chain.apply(execution)
         parent = execution.as_parent()
 

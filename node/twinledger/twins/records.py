@@ -119,8 +119,8 @@ class TwinRecord:
         """The root of its tree, and the block that wrote its page."""
         return Branch(self.property_root, self.property_height)
 
-    def with_tree(self, tree: Branch) -> TwinRecord:
-        """Returns the twin with another tree."""
+    def with_tree(self, root: bytes, height: int) -> TwinRecord:
+        """Returns the twin with the tree that the block of a height gave it."""
         # Not dataclasses.replace: that takes three times as long, for every twin a block changes.
         return TwinRecord(
             self.twin_id,
@@ -131,8 +131,8 @@ class TwinRecord:
             self.retired,
             self.successor_id,
             self.property_count,
-            tree.hash,
-            tree.height,
+            root,
+            height,
         )
 
     def encode(self) -> bytes:

@@ -156,6 +156,20 @@ class TwinLeafKind(StateKind):
     read: Callable[[str, str, Mapping[str, Any]], object]
     sections: tuple[bytes, ...] = ()
 
+    def position(self, key: bytes, refusal: Code) -> tuple[TwinId, bytes]:
+        """Returns the twin of a record of this kind, and its leaf's key; or raises `refusal`."""
+        slash = key.find(b"/", len(self.prefix))
+        twin_id, rest = key[len(self.prefix) : slash], key[slash + 1 :]
+        # Without the check of sections, a record could pose as the leaf of another kind.
+        in_section = not self.sections or rest.startswith(self.sections)
+        if slash < 0 or not twin_id.isascii() or not in_section:
+            raise _unknown(key, refusal)
+        return TwinId(twin_id.decode()), rest if self.sections else self.prefix + rest
+
+    def take_salt(self, raw: bytes) -> tuple[bytes, bytes]:
+        """Returns the salt of a record and the record without it, or raises DATA_DAMAGED."""
+        return take_out_of_leaf(self.form, raw, self.form.keys.index("salt"))
+
 
 class KindTable:
     """State kinds, looked up by the first segment of a key."""
@@ -352,13 +366,7 @@ def leaf_position(key: bytes, refusal: Code) -> LeafPosition | None:
         LedgerError: `refusal`, if the key is of no known kind.
     """
     kind = kind_of(key, refusal)
-    if not isinstance(kind, TwinLeafKind):
-        return None
-    twin_id, slash, rest = key[len(kind.prefix) :].partition(b"/")
-    # Without the check of sections, a record could pose as the leaf of another kind.
-    if not (slash and twin_id.isascii()) or (kind.sections and not rest.startswith(kind.sections)):
-        raise _unknown(key, refusal)
-    return LeafPosition(TwinId(twin_id.decode()), rest if kind.sections else kind.prefix + rest)
+    return LeafPosition(*kind.position(key, refusal)) if isinstance(kind, TwinLeafKind) else None
 
 
 def leaf_record_key(position: LeafPosition, refusal: Code) -> bytes:
@@ -370,9 +378,7 @@ def leaf_record_key(position: LeafPosition, refusal: Code) -> bytes:
 
 def twin_leaf(leaf_key: bytes, raw: bytes) -> TwinLeaf:
     """Returns the leaf that a record of the state is hashed as, or raises DATA_DAMAGED."""
-    form = twin_leaf_kind(leaf_key, Code.DATA_DAMAGED).form
-    salt, record = take_out_of_leaf(form, raw, form.keys.index("salt"))
-    return TwinLeaf(leaf_key, salt, record)
+    return TwinLeaf(leaf_key, *twin_leaf_kind(leaf_key, Code.DATA_DAMAGED).take_salt(raw))
 
 
 _Scan = Callable[[bytes], Iterable[tuple[bytes, bytes]]]

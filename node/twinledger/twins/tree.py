@@ -7,15 +7,14 @@ guess the others. ``tree_proof`` verifies disclosed leaves.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from hashlib import sha256
 from typing import Final, NamedTuple
 
 from twinledger.ledger import domains
 from twinledger.ledger.trees.state_proof import StateProof
 from twinledger.ledger.trees.state_prover import prove_path
-from twinledger.ledger.trees.state_tree import Change, PageReader, TreeUpdate, update_leaves
-from twinledger.ledger.trees.state_tree_page import EMPTY, NO_LEAVES, Branch, make_leaf
+from twinledger.ledger.trees.state_tree import Change, PageReader
+from twinledger.ledger.trees.state_tree_page import NO_LEAVES, Branch, make_leaf
 
 SALT_SIZE: Final = 16
 
@@ -50,42 +49,15 @@ def hash_record(salt: bytes, record: bytes) -> bytes:
     return sha256(domains.TWIN_VALUE + salt + record).digest()
 
 
-def update_tree(
-    reader: PageReader,
-    twin_id: str,
-    parent: Branch,
-    height: int,
-    changes: Mapping[bytes, TwinLeaf | None],
-) -> TreeUpdate | None:
-    """Changes leaves of a twin's tree.
-
-    Args:
-        reader: The source of the tree's pages.
-        twin_id: The twin.
-        parent: The tree's root, and the block that last changed it. An empty tree has no pages.
-        height: The block's height; greater than the parent's.
-        changes: Keys with their new leaves. None deletes a key, even an absent one.
-
-    Returns:
-        The update, or None if the tree is unchanged.
-
-    Raises:
-        LedgerError: DATA_DAMAGED, if a page does not match the page above it.
-    """
-    tree = twin_id.encode()
-    leaves: list[Change] = [_change(key, leaf) for key, leaf in changes.items()]
-    previous = None if parent.hash == EMPTY else parent
-    result = update_leaves(reader, previous, height, leaves, tree)
-    if result.root == parent.hash:
-        return None
-    if result.root == EMPTY:
-        return TreeUpdate(EMPTY, {}, result.stale)
-    return result
-
-
-def _change(key: bytes, leaf: TwinLeaf | None) -> Change:
+def leaf_change(key: bytes, salt: bytes, record: bytes) -> Change:
+    """Returns the change that sets a leaf, for `PageWriter.change_twin`."""
     path = path_of(key)
-    return path, NO_LEAVES if leaf is None else make_leaf(path, hash_record(leaf.salt, leaf.record))
+    return path, make_leaf(path, hash_record(salt, record))
+
+
+def leaf_deletion(key: bytes) -> Change:
+    """Returns the change that deletes a leaf, even an absent one."""
+    return path_of(key), NO_LEAVES
 
 
 def prove_leaf(reader: PageReader, twin_id: str, root: Branch, key: bytes) -> StateProof:

@@ -94,14 +94,16 @@ class Disk:
 
     def draft(self) -> Overlay:
         """Returns an overlay for the next block's changes."""
-        return Overlay(self._chain)
+        return Overlay(self._chain.parent_state)
 
     def timed(self, draft: Overlay) -> tuple[float, float]:
         """Returns the seconds that the update took, and those of storing the block."""
         newest = self._newest
         parent = Branch(newest.state_root, newest.height) if newest else None
         started = time.perf_counter()
-        tree = update_trees(self._chain, parent, newest.height + 1 if newest else 0, draft)
+        tree = update_trees(
+            self._chain.parent_state, parent, newest.height + 1 if newest else 0, draft
+        )
         updated = time.perf_counter()
         block = _block(newest, draft, tree)
         ready = time.perf_counter()

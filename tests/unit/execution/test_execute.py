@@ -30,7 +30,11 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
-from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY_PAGE,
+    hash_at,
+    page_key,
+)
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 
@@ -250,13 +254,13 @@ def test_the_state_root_is_that_of_the_state_whatever_led_to_it(chain: Chain):
     chain.append(chain.sign(create("a", set_("x", 1), set_("y", 2)), create("b")))
     chain.append(chain.sign(update("a", delete("x")), relate("a", "feeds", "b")))
     assert chain.newest.header.state_root == naive_whole_root(chain.state.leaves)
-    stored = {key: page.hash for key, page in chain.state.pages.items()}
-    assert stored[PageKey(2, b"")] == chain.newest.header.state_root
+    stored = {key: hash_at(page, 1) for key, page in chain.state.pages.items()}
+    assert stored[page_key(2, b"")] == chain.newest.header.state_root
 
 
 def test_a_state_that_is_not_of_the_parents_root_stops_the_node(chain: Chain):
     """As damage, not as a receipt: nodes would come to different roots."""
     chain.append(chain.sign(create("a")))
-    chain.state.pages[PageKey(1, b"")] = EMPTY_PAGE
+    chain.state.pages[page_key(1, b"")] = EMPTY_PAGE
     with refused(Code.DATA_DAMAGED):
         chain.execute(b"")

@@ -10,7 +10,14 @@ from tests.unit.ledger.wire import create, delete, relate, retire, set_, unrelat
 from tests.unit.twins.naive import naive_whole_root
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_tree_page import EMPTY, EMPTY_PAGE, Page, PageKey
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY,
+    EMPTY_PAGE,
+    Page,
+    PageKey,
+    page_key,
+    split_page_key,
+)
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.v1.operation_pb2 import Operation
@@ -62,7 +69,7 @@ def pump(chain: Chain) -> TwinRecord:
 
 
 def own_pages(chain: Chain) -> set[PageKey]:
-    return {key for key in chain.newest.tree.pages if key.tree == b"pump"}
+    return {key for key in chain.newest.tree.pages if split_page_key(key)[2] == b"pump"}
 
 
 def test_a_twin_that_has_many_updates_in_a_block_is_hashed_once(chain: Chain):
@@ -96,10 +103,12 @@ def test_the_leaf_names_the_block_that_last_changed_its_tree(chain: Chain):
 
 def test_a_twin_without_its_last_leaf_has_the_empty_tree_and_no_page(chain: Chain):
     chain.submit(relate("tank", "drains", "pump"))
-    assert [key for key in chain.state.pages if key.tree == b"tank"] == [PageKey(2, b"", b"tank")]
+    assert [key for key in chain.state.pages if split_page_key(key)[2] == b"tank"] == [
+        page_key(2, b"", b"tank")
+    ]
     chain.submit(unrelate("tank", "drains", "pump"))
     assert load_twin(chain.state, TwinId("tank")).tree == (EMPTY, 3)
-    assert [key for key in chain.state.pages if key.tree == b"tank"] == []
+    assert [key for key in chain.state.pages if split_page_key(key)[2] == b"tank"] == []
     chain.submit(update("tank", set_("level", 1)))
     assert load_twin(chain.state, TwinId("tank")).property_height == 4
     assert chain.newest.header.state_root == naive_whole_root(chain.state.leaves)
@@ -108,12 +117,12 @@ def test_a_twin_without_its_last_leaf_has_the_empty_tree_and_no_page(chain: Chai
 def test_properties_are_no_leaves_of_the_state_tree(chain: Chain):
     """One property more moves the twin's own leaf of the state tree and nothing else."""
     chain.submit(update("pump", set_("more", 1)))
-    changed = [key for key in chain.newest.tree.pages if not key.tree]
+    changed = [key for key in chain.newest.tree.pages if not split_page_key(key)[2]]
     assert len(changed) <= 2
     assert list(chain.newest.writes) == [b"property/pump/reported/more", b"twin/pump"]
 
 
 def test_a_wrong_page_of_a_twin_stops_the_node(chain: Chain):
-    chain.state.pages[PageKey(1, b"", b"pump")] = EMPTY_PAGE
+    chain.state.pages[page_key(1, b"", b"pump")] = EMPTY_PAGE
     with refused(Code.DATA_DAMAGED, "twin pump's page '' of height 1"):
         chain.submit(update("pump", set_("p7", 7)))

@@ -22,6 +22,8 @@ from twinledger.ledger.trees.state_tree_page import (
     make_leaf,
     node_hash,
     path_of,
+    replace_slots,
+    split_page_key,
 )
 
 keys = st.integers(0, 60).map(lambda n: b"key/%d" % n)
@@ -177,8 +179,8 @@ def test_leaves_that_diverge_at_the_last_bit_are_proven():
 
 def test_a_lost_page_is_no_invalid_proof():
     tree = tree_of(THOUSAND)
-    key = next(key for key in tree.pages if key.prefix == b"7")
-    tree.pages[key] = tree.pages[key].replaced({0: b""})
+    key = next(key for key in tree.pages if split_page_key(key)[1] == b"7")
+    tree.pages[key] = replace_slots(tree.pages[key], {0: b""})
     with pytest.raises(LedgerError) as raised:
         [prove(tree, tree.root, key) for key in THOUSAND]
     assert raised.value.code is Code.DATA_DAMAGED

@@ -14,12 +14,17 @@ from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY_PAGE,
     Branch,
-    Page,
     PageKey,
+    decode_page,
+    encode_page,
     hash_value,
     leaf_hash,
     make_leaf,
+    page_key,
     path_of,
+    replace_slots,
+    split_page_key,
+    subtree_at,
 )
 
 keys = st.integers(0, 40).map(lambda n: b"key/%d" % n)
@@ -81,9 +86,10 @@ def test_the_tree_consists_of_the_pages_that_are_neither_stale_nor_replaced(
 
 
 def reachable(tree: MemoryPages, branch: Branch, prefix: bytes) -> set[PageKey]:
-    key = PageKey(branch.height, prefix)
+    key = page_key(branch.height, prefix)
     matching = {key}
-    for slot, below in enumerate(tree.pages[key].subtrees[16:]):
+    for slot in range(16):
+        below = subtree_at(tree.pages[key], slot)
         if len(below) == BRANCH_SIZE:
             matching |= reachable(
                 tree, Branch(below[:32], int.from_bytes(below[32:], "big")), prefix + b"%x" % slot
@@ -120,7 +126,7 @@ def test_the_empty_tree_the_single_leaf_and_two():
     assert tree.change({b"a": b"1"}).root == leaf_hash(path_of(b"a"), hash_value(b"1"))
     assert tree.change({b"b": b"2"}).root == naive_state_root({b"a": b"1", b"b": b"2"})
     assert tree.change({b"a": None, b"b": None, b"never": None}).root == bytes(32)
-    assert [key.prefix for key in tree.pages] == [b""] * 4
+    assert [split_page_key(key)[1] for key in tree.pages] == [b""] * 4
 
 
 def test_an_update_without_effect_writes_the_roots_page_alone():
@@ -128,8 +134,8 @@ def test_an_update_without_effect_writes_the_roots_page_alone():
     before = tree.change({b"%d" % n: b"" for n in range(500)}).root
     done = tree.change({b"7": b"", b"gone": None})
     assert done.root == before
-    assert list(done.pages) == [PageKey(1, b"")]
-    assert done.stale == (PageKey(0, b""),)
+    assert list(done.pages) == [page_key(1, b"")]
+    assert done.stale == (page_key(0, b""),)
 
 
 def test_an_update_reads_each_page_once_and_as_many_as_the_logarithm_says():
@@ -146,17 +152,17 @@ def test_an_update_reads_each_page_once_and_as_many_as_the_logarithm_says():
 def test_an_update_changes_no_page_that_is_stored():
     tree = MemoryPages()
     tree.change({b"%d" % n: b"" for n in range(100)})
-    before = {key: page.encode() for key, page in tree.pages.items()}
+    before = dict(tree.pages)
     update(tree, tree.root, 1, {b"7": b"new", b"8": None})
-    assert {key: page.encode() for key, page in tree.pages.items()} == before
+    assert dict(tree.pages) == before
 
 
 def test_a_substituted_page_is_detected():
     tree = MemoryPages()
     tree.change({b"%d" % n: b"" for n in range(100)})
-    key = next(key for key in tree.pages if key.prefix)
+    key = next(key for key in tree.pages if split_page_key(key)[1])
     tree.pages[key] = EMPTY_PAGE
-    with refused(Code.DATA_DAMAGED, f"'{key.prefix.decode()}' of height 0"):
+    with refused(Code.DATA_DAMAGED, f"'{split_page_key(key)[1].decode()}' of height 0"):
         tree.change({b"%d" % n: b"new" for n in range(100)})
 
 
@@ -164,21 +170,20 @@ def test_a_substituted_page_is_detected():
 def test_a_page_comes_back_from_its_bytes(state: dict[bytes, bytes]):
     tree = MemoryPages()
     for page in tree.change(state).pages.values():
-        raw = page.encode()
-        assert [Page.decode(raw).encode(), Page.decode(raw).hash] == [raw, page.hash]
+        assert decode_page(encode_page(page)) == page
 
 
 @pytest.mark.parametrize("cut", [0, 3, 15, 16, 35, -1, None])
 def test_bytes_that_are_no_page_are_malformed(cut: int | None):
-    raw = EMPTY_PAGE.replaced(
-        {0: make_leaf(path_of(b"a"), bytes(32)), 9: Branch(bytes(32), 7).pack()}
+    raw = replace_slots(
+        EMPTY_PAGE, {0: make_leaf(path_of(b"a"), bytes(32)), 9: Branch(bytes(32), 7).pack()}
     )
     with refused(Code.MALFORMED):
-        Page.decode(raw.encode()[:cut] if cut is not None else raw.encode() + b"\0")
+        decode_page(encode_page(raw)[:cut] if cut is not None else encode_page(raw) + b"\0")
 
 
 def test_a_slot_has_one_of_three_sizes():
-    page = EMPTY_PAGE.replaced({0: make_leaf(path_of(b"a"), bytes(32))}).encode()
+    page = encode_page(replace_slots(EMPTY_PAGE, {0: make_leaf(path_of(b"a"), bytes(32))}))
     for size in (1, 39, 64, 255):
         with refused(Code.MALFORMED):
-            Page.decode(page[:15] + bytes([size]) + page[16:])
+            decode_page(page[:15] + bytes([size]) + page[16:])

@@ -5,8 +5,14 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from twinledger.ledger.trees.history_tree import SubtreeId, append
-from twinledger.ledger.trees.state_tree import Change, TreeUpdate, update, update_leaves
-from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
+from twinledger.ledger.trees.state_tree import Change, PageWriter, TreeUpdate, update
+from twinledger.ledger.trees.state_tree_page import (
+    Branch,
+    Page,
+    PageKey,
+    decode_page,
+    encode_page,
+)
 
 
 def naive_root(leaves: Mapping[bytes, bytes], depth: int = 0) -> bytes:
@@ -51,7 +57,7 @@ class MemoryPages:
         return self._take(update(self, self.newest, self._height, changes))
 
     def change_leaves(self, changes: Iterable[Change]) -> TreeUpdate:
-        return self._take(update_leaves(self, self.newest, self._height, list(changes)))
+        return self._take(PageWriter(self, self._height).finish(self.newest, list(changes)))
 
     @property
     def _height(self) -> int:
@@ -60,7 +66,7 @@ class MemoryPages:
     def _take(self, done: TreeUpdate) -> TreeUpdate:
         self.newest = Branch(done.root, self._height)
         # As the database keeps them: a page comes back from its bytes.
-        self.pages |= {key: Page.decode(page.encode()) for key, page in done.pages.items()}
+        self.pages |= {key: decode_page(encode_page(page)) for key, page in done.pages.items()}
         return done
 
     @property

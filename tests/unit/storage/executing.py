@@ -118,7 +118,7 @@ class Node:
         parent = self.chain.header(self.chain.applied_height or 0)
         term = log_term(self.log, parent.height + 1)
         root = Branch(parent.state_root, parent.height)
-        tree = update(self.chain, root, parent.height + 1, writes)
+        tree = update(self.chain.parent_state, root, parent.height + 1, writes)
         return execution(
             parent.height + 1, term, parent.hash(), writes, updates, transactions, tree
         )

@@ -4,9 +4,16 @@ from collections.abc import Mapping
 
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof
-from twinledger.ledger.trees.state_tree import TreeUpdate
-from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
-from twinledger.twins.tree import TwinLeaf, prove_leaf, update_tree
+from twinledger.ledger.trees.state_tree import PageWriter, TreeUpdate
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY,
+    Branch,
+    Page,
+    PageKey,
+    decode_page,
+    encode_page,
+)
+from twinledger.twins.tree import leaf_change, leaf_deletion, prove_leaf
 
 PUMP = TwinId("pump")
 
@@ -26,14 +33,20 @@ class TwinPages:
 
     def change(self, changes: Mapping[bytes, tuple[bytes, bytes] | None]) -> TreeUpdate | None:
         self.height += 1
-        leaves = {key: to and TwinLeaf(key, *to) for key, to in changes.items()}
-        done = update_tree(self, PUMP, self.root, self.height, leaves)
-        if done is not None:
-            self.root = Branch(done.root, self.height)
-            for key in done.stale:
-                del self.pages[key]
-            self.pages |= {key: Page.decode(page.encode()) for key, page in done.pages.items()}
-        return done
+        leaves = [
+            leaf_change(key, *to) if to else leaf_deletion(key) for key, to in changes.items()
+        ]
+        writer = PageWriter(self, self.height)
+        root = writer.change_twin(PUMP, *self.root, leaves)
+        for key in writer.stale:
+            del self.pages[key]
+        self.pages |= {key: decode_page(encode_page(page)) for key, page in writer.pages.items()}
+        if root == self.root.hash:
+            assert not writer.pages
+            assert not writer.stale
+            return None
+        self.root = Branch(root, self.height)
+        return TreeUpdate(root, writer.pages, tuple(writer.stale))
 
     def proof(self, key: bytes) -> StateProof:
         return prove_leaf(self, PUMP, self.root, key)

@@ -16,7 +16,15 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import Section, TwinId
 from twinledger.ledger.trees.state_proof import End, verify_presence
-from twinledger.ledger.trees.state_tree_page import BRANCH_SIZE, EMPTY, EMPTY_PAGE, Branch, PageKey
+from twinledger.ledger.trees.state_tree_page import (
+    BRANCH_SIZE,
+    EMPTY,
+    EMPTY_PAGE,
+    Branch,
+    PageKey,
+    page_key,
+    subtree_at,
+)
 from twinledger.twins import state_keys
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import LeafPosition, leaf_position, leaf_record_key, twin_leaf
@@ -42,9 +50,10 @@ def apply(leaves: Leaves, changes: Mapping[bytes, tuple[bytes, bytes] | None]) -
 def reachable(tree: TwinPages, branch: Branch, prefix: bytes = b"") -> set[PageKey]:
     if branch.hash == EMPTY:
         return set()
-    key = PageKey(branch.height, prefix, b"pump")
+    key = page_key(branch.height, prefix, b"pump")
     keys_seen = {key}
-    for slot, below in enumerate(tree.pages[key].subtrees[16:]):
+    for slot in range(16):
+        below = subtree_at(tree.pages[key], slot)
         if len(below) == BRANCH_SIZE:
             branch = Branch(below[:32], int.from_bytes(below[32:], "big"))
             keys_seen |= reachable(tree, branch, prefix + b"%x" % slot)
@@ -89,7 +98,7 @@ def test_an_update_reads_as_many_pages_as_the_logarithm_says():
 def test_a_substituted_page_is_detected_and_named():
     tree = TwinPages()
     tree.change({b"reported/%d" % n: (bytes(16), b"") for n in range(100)})
-    tree.pages[PageKey(1, b"", b"pump")] = EMPTY_PAGE
+    tree.pages[page_key(1, b"", b"pump")] = EMPTY_PAGE
     with refused(Code.DATA_DAMAGED, "twin pump's page '' of height 1"):
         tree.proof(b"reported/7")
 

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.ledger.trees.state_tree import PageReader, load_page, prefix_of, slot_of
+from twinledger.ledger.trees.state_tree import PageReader, load_page, slot_of
 from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY,
-    INNER_SIZE,
     LEVELS,
     NO_LEAVES,
     WIDTH,
     Branch,
     Page,
-    PageKey,
     Subtree,
+    has_many_leaves,
+    hash_at,
     leaf_path,
+    lone_leaf,
+    page_key,
     path_of,
+    subtree_at,
 )
 
 
@@ -41,7 +44,7 @@ def prove_path(reader: PageReader, root: Branch, path: bytes, tree: bytes = b"")
     subtree = NO_LEAVES if root.hash == EMPTY else root.pack()
     digits = 0
     while len(subtree) == BRANCH_SIZE:
-        key = PageKey(int.from_bytes(subtree[32:], "big"), prefix_of(path, digits), tree)
+        key = page_key(int.from_bytes(subtree[32:], "big"), path.hex()[:digits].encode(), tree)
         page = load_page(reader, key, subtree[:32])
         subtree = _descend(page, slot_of(path, digits), siblings)
         digits += 1
@@ -51,12 +54,11 @@ def prove_path(reader: PageReader, root: Branch, path: bytes, tree: bytes = b"")
 def _descend(page: Page, slot: int, siblings: list[bytes]) -> Subtree:
     """Returns the subtree in a page's slot, or the one at which the branch ends inside the page."""
     for level in range(LEVELS):
-        subtree = page.subtrees[(WIDTH + slot) >> (LEVELS - level)]
-        if len(subtree) != INNER_SIZE:
-            return subtree
-        sibling = page.subtrees[(WIDTH + slot) >> (LEVELS - level - 1) ^ 1]
-        siblings.append(sibling[:32] or EMPTY)
-    return page.subtrees[WIDTH + slot]
+        node = (WIDTH + slot) >> (LEVELS - level)
+        if not has_many_leaves(page, node):
+            return lone_leaf(page, node)
+        siblings.append(hash_at(page, (WIDTH + slot) >> (LEVELS - level - 1) ^ 1))
+    return subtree_at(page, slot)
 
 
 def _ended(subtree: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:

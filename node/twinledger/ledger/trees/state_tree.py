@@ -14,21 +14,30 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Protocol, TypeAlias
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
+    EMPTY,
     EMPTY_PAGE,
-    INNER_SIZE,
+    HEIGHT_SIZE,
     NO_LEAVES,
     WIDTH,
     Branch,
     Page,
     PageKey,
     Subtree,
+    describe_page,
+    has_many_leaves,
+    hash_at,
     hash_value,
     leaf_path,
+    lone_leaf,
     make_leaf,
+    page_key,
     path_of,
+    replace_slots,
+    subtree_at,
 )
 
 _DIGITS: Final = tuple([b"%x" % slot for slot in range(WIDTH)])
@@ -78,33 +87,15 @@ def update(
     Raises:
         LedgerError: DATA_DAMAGED, if a page does not match the hash in the page above it.
     """
-    leaves: list[Change] = [(path, leaf) for path, leaf in map(_change, changes.items())]
-    return update_leaves(reader, parent, height, leaves)
+    leaves = [state_change(key, value) for key, value in changes.items()]
+    return PageWriter(reader, height).finish(parent, leaves)
 
 
-def _change(item: tuple[bytes, bytes | None]) -> Change:
-    key, value = item
+def state_change(key: bytes, value: bytes | None) -> Change:
+    """Returns the change that gives a key of the state a value; None deletes it."""
+    offer_interpreter_lock()
     path = path_of(key)
     return path, NO_LEAVES if value is None else make_leaf(path, hash_value(value))
-
-
-def update_leaves(
-    reader: PageReader,
-    parent: Branch | None,
-    height: int,
-    changes: list[Change],
-    tree: bytes = b"",
-) -> TreeUpdate:
-    """Changes many leaves of any tree, as `update` does. Each path occurs at most once."""
-    work = _Update(reader, height, tree)
-    previous = EMPTY_PAGE
-    if parent is not None:
-        key = PageKey(parent.height, b"", tree)
-        previous = load_page(reader, key, parent.hash)
-        work.stale.append(key)
-    page = work.changed(previous, changes, b"")
-    work.pages[PageKey(height, b"", tree)] = page
-    return TreeUpdate(page.hash, work.pages, tuple(work.stale))
 
 
 def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
@@ -114,8 +105,8 @@ def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
         LedgerError: DATA_DAMAGED.
     """
     page = reader.tree_page(key)
-    if page.hash != expected:
-        raise LedgerError(Code.DATA_DAMAGED, f"{key.description} has unexpected content")
+    if hash_at(page, 1) != expected:
+        raise LedgerError(Code.DATA_DAMAGED, f"{describe_page(key)} has unexpected content")
     return page
 
 
@@ -124,61 +115,92 @@ def slot_of(path: bytes, digit: int) -> int:
     return path[digit >> 1] & 15 if digit & 1 else path[digit >> 1] >> 4
 
 
-def prefix_of(path: bytes, digits: int) -> bytes:
-    """Returns the prefix of the page that a path passes through after this many digits."""
-    return path.hex()[:digits].encode()
+class PageWriter:
+    """Collects the pages of all trees that one block changes. A tree is at most 64 pages deep.
 
+    A page's `position` is its key without the height. Among the changes of one tree each path
+    occurs at most once. Any method raises LedgerError DATA_DAMAGED if a page does not match the
+    hash in the page above it.
+    """
 
-class _Update:
-    """Collects the pages of one update. A tree is at most 64 pages deep."""
+    __slots__ = ("_height", "_reader", "pages", "stale")
 
-    __slots__ = ("_height", "_reader", "_tree", "pages", "stale")
+    def __init__(self, reader: PageReader, height: int) -> None:
+        """`height` is the block's; it is greater than those of the trees that it changes."""
+        self.pages: Final[dict[PageKey, Page]] = {}
+        self.stale: Final[list[PageKey]] = []
+        self._reader: Final = reader
+        self._height: Final = height.to_bytes(HEIGHT_SIZE, "big")
 
-    def __init__(self, reader: PageReader, height: int, tree: bytes) -> None:
-        self.pages: dict[PageKey, Page] = {}
-        self.stale: list[PageKey] = []
-        self._reader = reader
-        self._height = height
-        self._tree = tree
+    def change_twin(self, twin_id: str, root: bytes, height: int, changes: list[Change]) -> bytes:
+        """Changes a twin's tree, which the block of `height` left with `root`; returns its root.
 
-    def changed(self, page: Page, changes: list[Change], prefix: bytes) -> Page:
-        """Returns the page of a prefix after changes below it; collects the changed subpages."""
-        digits = len(prefix)
-        if len(changes) == 1:  # as in most pages of most updates
-            groups = {slot_of(changes[0][0], digits): changes}
-        else:
-            groups = {}
-            for change in changes:
-                groups.setdefault(slot_of(change[0], digits), []).append(change)
-        below = {}
+        An unchanged tree keeps its pages, and an empty one has none.
+        """
+        position = twin_id.encode() + b"\0"
+        key = height.to_bytes(HEIGHT_SIZE, "big") + position
+        previous = EMPTY_PAGE if root == EMPTY else load_page(self._reader, key, root)
+        page = self._changed(previous, changes, position, 0)
+        new_root = hash_at(page, 1)
+        if new_root != root:
+            if root != EMPTY:
+                self.stale.append(key)
+            if new_root != EMPTY:
+                self.pages[self._height + position] = page
+        return new_root
+
+    def finish(self, parent: Branch | None, changes: list[Change]) -> TreeUpdate:
+        """Changes the state tree, and returns its root with the pages of all trees."""
+        previous = EMPTY_PAGE
+        if parent is not None:
+            key = page_key(parent.height, b"")
+            previous = load_page(self._reader, key, parent.hash)
+            self.stale.append(key)
+        page = self.pages[self._height + b"\0"] = self._changed(previous, changes, b"\0", 0)
+        return TreeUpdate(hash_at(page, 1), self.pages, tuple(self.stale))
+
+    def _changed(self, page: Page, changes: list[Change], position: bytes, digit: int) -> Page:
+        """Returns a page after changes below it; collects the changed pages below it."""
+        offer_interpreter_lock()
+        groups: dict[int, list[Change]] = {}
+        for change in changes:
+            slot = slot_of(change[0], digit)
+            if slot in groups:
+                groups[slot].append(change)
+            else:
+                groups[slot] = [change]
+        below: dict[int, Subtree] = {}
         for slot, group in groups.items():
-            previous = page.subtrees[WIDTH + slot]
-            below[slot] = self._subtree(previous, group, prefix + _DIGITS[slot])
-        return page.replaced(below)
+            previous = subtree_at(page, slot)
+            below[slot] = self._subtree(previous, group, position + _DIGITS[slot], digit + 1)
+        return replace_slots(page, below)
 
-    def _subtree(self, previous: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
+    def _subtree(
+        self, previous: Subtree, changes: list[Change], position: bytes, digit: int
+    ) -> Subtree:
+        """Returns what a slot holds after changes below it."""
         if len(previous) == BRANCH_SIZE:
-            return self._branch(previous, changes, prefix)
-        if previous:
-            existing_path = leaf_path(previous)
-            if not any(path == existing_path for path, _ in changes):
-                changes.append((existing_path, previous))
-        if len(changes) == 1:
-            return changes[0][1]
-        return self._stored(self.changed(EMPTY_PAGE, changes, prefix), prefix)
+            key, expected = previous[32:] + position, previous[:32]
+            page = self._changed(load_page(self._reader, key, expected), changes, position, digit)
+            if hash_at(page, 1) == expected:
+                return previous
+            self.stale.append(key)
+        else:
+            if previous:
+                _keep_leaf(previous, changes)
+            if len(changes) == 1:
+                return changes[0][1]
+            page = self._changed(EMPTY_PAGE, changes, position, digit)
+        if not has_many_leaves(page, 1):
+            return lone_leaf(page, 1)  # it is stored in the page above
+        self.pages[self._height + position] = page
+        return hash_at(page, 1) + self._height
 
-    def _branch(self, previous: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
-        key = PageKey(int.from_bytes(previous[32:], "big"), prefix, self._tree)
-        expected = previous[:32]
-        page = self.changed(load_page(self._reader, key, expected), changes, prefix)
-        if page.hash == expected:
-            return previous
-        self.stale.append(key)
-        return self._stored(page, prefix)
 
-    def _stored(self, page: Page, prefix: bytes) -> Subtree:
-        root = page.subtrees[1]
-        if len(root) != INNER_SIZE:
-            return root  # it has at most one leaf, so it is stored in the page above
-        self.pages[PageKey(self._height, prefix, self._tree)] = page
-        return root + self._height.to_bytes(8, "big")
+def _keep_leaf(leaf: Subtree, changes: list[Change]) -> None:
+    """Adds an existing leaf to the changes, unless one of them replaces it."""
+    path = leaf_path(leaf)
+    for change in changes:
+        if change[0] == path:
+            return
+    changes.append((path, leaf))

@@ -16,13 +16,11 @@ from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Block, Execution, Parent
 from twinledger.execution.step import genesis_block, limits_of, step
 from twinledger.storage.chain.reader import NoBodies
-from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.chain.store import ChainStore, open_database
 from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.install import install_chain
 
-_CACHE_BYTES: Final = 32 << 20
 _AHEAD: Final = 32
 """The number of blocks whose signatures are checked ahead of their execution."""
 
@@ -83,7 +81,7 @@ class Replay:
         """
         header = genesis_block(genesis).header_bytes
         install_chain(folder / "expected", files, header, NoBodies(), check_room=None)
-        database = Database(folder / "expected", REBUILD_CHAIN, cache_bytes=_CACHE_BYTES)
+        database = open_database(folder / "expected")
         chain = ChainStore(database, NoBodies(), *retention)
         chain.resume()
         written = _new_database(folder / "written")
@@ -127,7 +125,9 @@ class Replay:
         prepared = [future.result() for future in futures]
         parent = Parent.of(self.chain.header(self.height))
         self.transactions += len(block.within(limits_of(self.chain)))
-        self._apply(step(parent, self.chain, block, self.genesis.chain_id, prepared=prepared))
+        self._apply(
+            step(parent, self.chain.parent_state, block, self.genesis.chain_id, prepared=prepared)
+        )
         return self.height
 
     def _apply(self, execution: Execution) -> None:
@@ -137,4 +137,4 @@ class Replay:
 
 
 def _new_database(path: Path) -> Database:
-    return Database(path, REBUILD_CHAIN, create=True, cache_bytes=_CACHE_BYTES)
+    return open_database(path, create=True)

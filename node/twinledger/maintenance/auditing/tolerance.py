@@ -15,7 +15,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import decode_refusals
 from twinledger.ledger.trees.merkle import tree_hash
-from twinledger.ledger.trees.state_tree_page import Page
+from twinledger.ledger.trees.state_tree_page import (
+    HEIGHT_SIZE,
+    decode_page,
+    page_key,
+    rename_branches,
+    split_page_key,
+)
 from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, NoBodies
@@ -23,19 +29,17 @@ from twinledger.storage.chain.record_names import name_record
 from twinledger.storage.chain.records import (
     KEPT_CHANGES_KEY,
     OLDEST_KEY,
+    PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
     decode_list,
     decode_receipts,
     header_key,
-    page_key,
-    read_page_key,
 )
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import View
 from twinledger.twins.state_kinds import leaf_position
 
-_PAGE, _STALE = b"n", b"g"
-_OF_TREES = (_PAGE, _STALE)
+_OF_TREES = (PAGE_PREFIX, b"g")
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,17 +77,17 @@ class Tolerance:
         if record is None:
             return None
         try:
-            if kind == _PAGE:
-                return Page.decode(record).renamed(self._height)
+            if kind == PAGE_PREFIX:
+                return rename_branches(decode_page(record), self._height)
             return sorted(map(self._key, decode_list(record)))
         except LedgerError:
             return record  # undecodable, so it equals no decoded record
 
     def _key(self, key: bytes) -> bytes:
-        page = read_page_key(key)
-        if page is None:
+        if not key.startswith(PAGE_PREFIX) or len(key) <= 1 + HEIGHT_SIZE:
             return key
-        return page_key(page._replace(height=self._height(page.height)))
+        height, prefix, tree = split_page_key(key[1:])
+        return PAGE_PREFIX + page_key(self._height(height), prefix, tree)
 
     def _height(self, height: int) -> int:
         return max(height, self.start)

@@ -56,10 +56,15 @@ class Applier:
 
     def _apply(self, entry: Entry) -> Execution:
         block = self.blocks.pop(entry)
-        prepared = self.preparation.collect(block.within(limits_of(self.chain)))
+        prepared = self.preparation.collect(block.within(limits_of(self.chain.parent_state)))
         began_s = time.thread_time()
         execution = step(
-            self.parent, self.chain, block, self.chain_id, prepared=prepared, knows=self.knows
+            self.parent,
+            self.chain.parent_state,
+            block,
+            self.chain_id,
+            prepared=prepared,
+            knows=self.knows,
         )
         _log_faults(execution)
         self.before_store(execution)

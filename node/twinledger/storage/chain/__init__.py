@@ -5,6 +5,7 @@ results. State kinds and their indexes come from ``twins.state_kinds``.
 
 Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
 (applying blocks, pruning), ``changed_records`` (for mirrors), ``past`` (earlier heights),
-``newest`` (a cache for admission), ``proofs``, ``set_changes`` (the changes of the witness set) and
+``parent_state`` and ``newest`` (the caches of execution and of admission),
+``proofs``, ``set_changes`` (the changes of the witness set) and
 ``record_names`` (descriptions of records, for audits).
 """

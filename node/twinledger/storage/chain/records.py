@@ -44,13 +44,13 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, invariant
 from twinledger.ledger.receipt import encode_refusals
 from twinledger.ledger.trees.history_tree import SubtreeId
-from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.twins.state_kinds import StateIndex, kind_of
 
 APPLIED_KEY: Final = b"a"
 RECEIPTS_FROM_KEY: Final = b"b"
 OLDEST_KEY: Final = b"p"
+PAGE_PREFIX: Final = b"n"
 STATE_PREFIX: Final = b"s"
 KEPT_CHANGES_KEY: Final = b"x"
 _REPLACED: Final = b"o"
@@ -61,6 +61,8 @@ _NUMBERED: Final = struct.Struct(">cQ")
 _LOCATION: Final = struct.Struct(">QI")
 _UPDATE: Final = struct.Struct(">QII32s")
 """The first field is the height in a twin's record, and the version in a block's."""
+_POSITION: Final = struct.Struct(">II32s")
+"""An update without its first field."""
 _LENGTH: Final = struct.Struct(">I")
 _SUBTREE: Final = struct.Struct(">cBQ")
 _SUFFIX: Final = _NUMBERED.size
@@ -111,18 +113,19 @@ def index_key(index: StateIndex, key: bytes) -> bytes:
     return index.tag + key
 
 
-def index_changes(key: bytes, previous: bytes | None, value: bytes | None) -> Iterator[Change]:
-    """Yields the changes to all indexes when a record of the state changes; None is no record.
+def index_changes(key: bytes, previous: bytes | None, value: bytes | None) -> list[Change]:
+    """Returns the changes to all indexes when a record of the state changes; None is no record.
 
     Raises:
         LedgerError: INTERNAL, if the key is of no known state kind.
     """
+    changes: list[Change] = []
     for index in kind_of(key, Code.INTERNAL).indexes:
         # A batch is written in order, so a key that both values have stays.
         for record, entry in ((previous, None), (value, b"")):
             if record is not None:
-                for each in index.keys(key, record):
-                    yield index_key(index, each), entry
+                changes += [(index_key(index, each), entry) for each in index.keys(key, record)]
+    return changes
 
 
 def tally_key(key: bytes) -> bytes:
@@ -162,38 +165,30 @@ def after_prefix(prefix: bytes) -> bytes:
     return stem[:-1] + bytes([stem[-1] + 1])
 
 
-def changes_of(execution: Execution) -> Iterator[Change]:
-    """Yields the records that follow from a block alone: all but those of trees and indexes."""
-    height = execution.header.height
-    yield APPLIED_KEY, _HEIGHT.pack(height)
-    yield header_key(height), execution.header_bytes
+def changes_of(execution: Execution) -> list[Change]:
+    """Returns the records that follow from a block alone: all but those of trees and indexes."""
+    height, writes = execution.header.height, execution.writes
     refusals = encode_refusals(execution.refusals)
-    yield receipts_key(height), encode_list([*execution.receipts, refusals])
-    for key, value in execution.writes.items():
-        yield STATE_PREFIX + key, value
-        if key == CONSORTIUM_KEY:
-            yield consortium_key(height), value
-    yield from tally_changes(execution.tallies)
-    ids = {index: transaction_id for transaction_id, index in execution.consumed}
-    for index, transaction_id in ids.items():
-        yield transaction_key(transaction_id), encode_location(Location(height, index))
-    updates = [
-        (
-            update.twin_id,
-            UpdateLocation(
-                update.version,
-                height,
-                update.transaction_index,
-                update.operation_index,
-                ids[update.transaction_index],
-            ),
-        )
-        for update in execution.updates
+    changes: list[Change] = [
+        (APPLIED_KEY, _HEIGHT.pack(height)),
+        (header_key(height), execution.header_bytes),
+        (receipts_key(height), encode_list([*execution.receipts, refusals])),
     ]
-    if updates:
-        yield block_updates_key(height), encode_block_updates(updates)
-    for twin_id, location in updates:
-        yield update_change(twin_id, location)
+    changes += [(STATE_PREFIX + key, value) for key, value in writes.items()]
+    if CONSORTIUM_KEY in writes:
+        changes.append((consortium_key(height), writes[CONSORTIUM_KEY]))
+    changes += tally_changes(execution.tallies)
+    ids = {each.transaction_index: each.transaction_id for each in execution.consumed}
+    changes += [(transaction_key(ids[index]), _LOCATION.pack(height, index)) for index in ids]
+    listed: list[bytes] = []
+    for update in execution.updates:
+        twin_id, version, index = update.twin_id, update.version, update.transaction_index
+        position = _POSITION.pack(index, update.operation_index, ids[index])
+        changes.append((update_key(twin_id, version), _HEIGHT.pack(height) + position))
+        listed.append(_HEIGHT.pack(version) + position + twin_id.encode())
+    if listed:
+        changes.append((block_updates_key(height), encode_list(listed)))
+    return changes
 
 
 def update_change(twin_id: str, location: UpdateLocation) -> Change:
@@ -295,20 +290,6 @@ def _unpacked(layout: struct.Struct, record: bytes) -> tuple[int, ...]:
         return layout.unpack(record)
     except struct.error as error:
         raise damaged("A record of the chain is not readable", REBUILD_CHAIN) from error
-
-
-def page_key(key: PageKey) -> bytes:
-    """Returns the key of a page. The height comes first, so new pages are adjacent, at the end."""
-    return _NUMBERED.pack(b"n", key.height) + key.tree + b"\0" + key.prefix
-
-
-def read_page_key(key: bytes) -> PageKey | None:
-    """Decodes the key of a page. Returns None for other kinds of keys."""
-    if not key.startswith(b"n") or len(key) <= _NUMBERED.size:
-        return None
-    _, height = _NUMBERED.unpack_from(key)
-    tree, _, prefix = key[_NUMBERED.size :].partition(b"\0")
-    return PageKey(height, prefix, tree)
 
 
 def history_key(subtree: SubtreeId) -> bytes:

@@ -11,7 +11,6 @@ operator lowers the number of kept heights, the chain catches up while it runs.
 """
 
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 from threading import BoundedSemaphore
 from types import TracebackType
@@ -23,14 +22,15 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
-from twinledger.ledger.trees.state_tree import TreeUpdate
-from twinledger.ledger.trees.state_tree_page import PageKey
+from twinledger.ledger.trees.state_tree_page import encode_page, hash_at, page_key
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
 from twinledger.storage.chain.newest import NewestState
+from twinledger.storage.chain.parent_state import ParentState
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
+    PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
     Change,
     changes_of,
@@ -40,7 +40,6 @@ from twinledger.storage.chain.records import (
     encode_list,
     history_key,
     index_changes,
-    page_key,
     receipts_key,
     replaced_key,
     stale_key,
@@ -50,13 +49,29 @@ from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged
 from twinledger.storage.log.store import LogStore
 
-CACHE_BYTES: Final = 32 << 20
+WRITE_BUFFER_BYTES: Final = 16 << 20
+"""LevelDB rewrites much of the chain after each full buffer. The disk reserve covers two."""
 KEPT_HEIGHTS: Final = 256
 """The default number of heights before the newest whose state can be proven."""
 MAX_PRUNED: Final = 2
 """The most heights that one block prunes."""
 MAX_SNAPSHOTS: Final = 256
 """The most open snapshots. Each keeps old values on disk while it is open."""
+
+
+def open_database(path: Path, *, create: bool = False) -> Database:
+    """Opens the LevelDB of a chain, as `Database` does.
+
+    It is not compressed: most of it is hashes, and each record is rewritten several times.
+    """
+    return Database(
+        path,
+        REBUILD_CHAIN,
+        create=create,
+        cache_bytes=8 << 20,
+        write_buffer_bytes=WRITE_BUFFER_BYTES,
+        compress=False,
+    )
 
 
 class ChainSnapshot(ChainReader):
@@ -113,6 +128,8 @@ class ChainStore(ChainReader):
         """Use `create` and `open` instead. Only an audit fills a chain that has no log."""
         self._pages = PageCache()
         super().__init__(database, bodies, self._pages)
+        self.parent_state: Final = ParentState(self)
+        """The state to execute the next block on. Only for the thread that applies."""
         self._database = database
         self.newest = NewestState(self)
         """The same state, for the records that admission reads again and again."""
@@ -132,7 +149,7 @@ class ChainStore(ChainReader):
         Raises:
             StorageFailure: the disk failed or is full.
         """
-        Database(path, REBUILD_CHAIN, create=True, cache_bytes=CACHE_BYTES).close()
+        open_database(path, create=True).close()
 
     @staticmethod
     def height_in(path: Path) -> int | None:
@@ -144,7 +161,7 @@ class ChainStore(ChainReader):
         """
         if not folder_exists(path):
             return None
-        database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
+        database = open_database(path)
         try:
             record = database.get(APPLIED_KEY)
             return None if record is None else decode_height(record)
@@ -175,7 +192,7 @@ class ChainStore(ChainReader):
         """
         if log.oldest == 1 and not folder_exists(path):
             cls.create(path)
-        database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
+        database = open_database(path)
         try:
             store = cls(database, log, kept_heights, kept_changes_bytes, check_read)
             store._check(log)
@@ -214,21 +231,20 @@ class ChainStore(ChainReader):
         with self.newest.changing():
             self._database.write(self._changes(execution, oldest), sync=False)
         self._applied, self._head, self._oldest = header.height, execution.header_hash, oldest
-        self._keep_pages(execution.tree)
+        self._pages.advance(execution.tree)
+        self.parent_state.advance(execution.writes)
 
-    def _changes(self, execution: Execution, oldest: int) -> Iterator[Change]:
-        yield from changes_of(execution)
-        yield from _tree_and_index_changes(self, execution)
-        yield from pruning_changes(self._database, self._oldest, oldest)
-        yield from keeping_changes(
-            self._database, execution.header.height, execution.writes, self._kept_changes_bytes
+    def _changes(self, execution: Execution, oldest: int) -> list[Change]:
+        height = execution.header.height
+        changes = changes_of(execution)
+        changes += _tree_and_index_changes(self.parent_state, execution)
+        for subtree, subtree_hash in append(self.trees, height, execution.header_bytes).items():
+            changes.append((history_key(subtree), subtree_hash))
+        changes += pruning_changes(self._database, self._oldest, oldest)
+        changes += keeping_changes(
+            self._database, height, execution.writes, self._kept_changes_bytes
         )
-
-    def _keep_pages(self, tree: TreeUpdate) -> None:
-        for key in tree.stale:
-            self._pages.drop(key)
-        for key, page in tree.pages.items():
-            self._pages.keep(key, page)
+        return changes
 
     def prune_receipts(self, oldest: int) -> None:
         """Deletes the receipts of blocks before a height. Only for the thread that applies.
@@ -297,29 +313,29 @@ class ChainStore(ChainReader):
     def _check_trees(self, height: int) -> None:
         """Checks the tops of both trees against the newest header. Reads check the rest."""
         raw = self.header_bytes(height)
-        if self.tree_page(PageKey(height, b"")).hash != self.header(height).state_root:
+        if hash_at(self.tree_page(page_key(height, b"")), 1) != self.header(height).state_root:
             raise damaged(f"The state tree is not that of height {height}", REBUILD_CHAIN)
         if self.trees.history_hash(SubtreeId(0, height)) != leaf_hash(raw):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
         self._oldest = self.trees.oldest_height
 
 
-def _tree_and_index_changes(chain: ChainReader, execution: Execution) -> Iterator[Change]:
-    """Yields a block's changes to the trees and indexes. `chain` is still at its parent."""
-    height = execution.header.height
-    for page, content in execution.tree.pages.items():
-        yield page_key(page), content.encode()
-    stale = [page_key(page) for page in execution.tree.stale]
+def _tree_and_index_changes(parent: ParentState, execution: Execution) -> list[Change]:
+    """Returns a block's pages, the values that it replaces, and its changes to the indexes."""
+    height, tree = execution.header.height, execution.tree
+    changes: list[Change] = [
+        (PAGE_PREFIX + key, encode_page(page)) for key, page in tree.pages.items()
+    ]
+    stale = [PAGE_PREFIX + key for key in tree.stale]
     for key, value in execution.writes.items():
-        previous = chain.get(key)
-        yield from index_changes(key, previous, value)
+        previous = parent.get(key)
+        changes += index_changes(key, previous, value)
         if previous is not None and previous != value:
             stale.append(replaced_key(key, height))
-            yield stale[-1], previous
+            changes.append((stale[-1], previous))
     if stale:  # always, except for genesis: every other block replaces the root's page
-        yield stale_key(height), encode_list(stale)
-    for subtree, subtree_hash in append(chain.trees, height, execution.header_bytes).items():
-        yield history_key(subtree), subtree_hash
+        changes.append((stale_key(height), encode_list(stale)))
+    return changes
 
 
 def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> int:
@@ -333,13 +349,13 @@ def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> 
     return max(oldest, min(oldest + MAX_PRUNED, wanted))
 
 
-def pruning_changes(view: View, oldest: int, reached: int) -> Iterator[Change]:
-    """Yields the deletions that raise the oldest provable height from `oldest` to `reached`."""
+def pruning_changes(view: View, oldest: int, reached: int) -> list[Change]:
+    """Returns the deletions that raise the oldest provable height from `oldest` to `reached`."""
+    changes: list[Change] = [(OLDEST_KEY, encode_height(reached))]
     for height in range(oldest + 1, reached + 1):
         record = view.get(stale_key(height))
         if record is None:
             detail = f"The list of what height {height} made stale is missing"
             raise damaged(detail, REBUILD_CHAIN)
-        for key in (*decode_list(record), stale_key(height)):
-            yield key, None
-    yield OLDEST_KEY, encode_height(reached)
+        changes += [(key, None) for key in (*decode_list(record), stale_key(height))]
+    return changes

@@ -1,21 +1,28 @@
 """Reads of the Merkle trees through a view of the database, and the cache of their pages."""
 
+from collections import OrderedDict
 from itertools import islice
-from threading import Lock
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.trees.history_tree import SubtreeId
-from twinledger.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.ledger.trees.state_tree import TreeUpdate
+from twinledger.ledger.trees.state_tree_page import (
+    HEIGHT_SIZE,
+    Page,
+    PageKey,
+    decode_page,
+    describe_page,
+)
 from twinledger.storage.chain.records import (
     OLDEST_KEY,
+    PAGE_PREFIX,
     STATE_PREFIX,
     after_prefix,
     decode_height,
     decode_list,
     history_key,
     is_replaced,
-    page_key,
     replaced_key,
     replaced_range,
     split_replaced,
@@ -24,48 +31,43 @@ from twinledger.storage.chain.records import (
 from twinledger.storage.disk.database import View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 
-UPPER_DIGITS: Final = 3
-"""Pages with at most this many digits are upper pages. A large tree has 4369 of them."""
-MAX_PAGES: Final = 6144
-"""The cache holds this many upper pages and as many lower ones, each at most about 3 KiB."""
+UPPER_DIGITS: Final = 4
+"""The state tree's pages with at most this many digits are upper pages: 69,905 at the most."""
+MAX_LOWER_PAGES: Final = 24_576
+"""A page takes 1 to 2 KiB."""
+_UPPER_KEY_SIZE: Final = HEIGHT_SIZE + 1 + UPPER_DIGITS
 _LAST_HEIGHT: Final = 2**64 - 1
 
 
 class PageCache:
-    """The most recently written or read pages of the trees. Any thread may use it.
+    """Pages of the newest trees, as blocks wrote them. One thread writes; any thread may read.
 
-    The page under a key never changes, so one cache serves every view of the database. The upper
-    pages of the state tree, which all blocks share, are cached separately. Otherwise many scattered
-    changes in a large tree, or changes of many twins, would evict them.
+    The page under a key never changes, so one cache serves every view of the database. Upper pages,
+    which all blocks share, stay until a block replaces them; of the others the oldest are evicted.
     """
 
-    def __init__(self, max_pages: int = MAX_PAGES) -> None:
-        """`max_pages` is the limit for upper pages, and again for lower ones."""
+    def __init__(self, max_lower_pages: int = MAX_LOWER_PAGES) -> None:
         self._upper: dict[PageKey, Page] = {}
-        self._lower: dict[PageKey, Page] = {}
-        self._max_pages = max_pages
-        self._lock = Lock()
+        self._lower: OrderedDict[PageKey, Page] = OrderedDict()
+        self._max_lower_pages = max_lower_pages
 
     def get(self, key: PageKey) -> Page | None:
         """Returns a cached page, or None."""
-        return self._pages_for(key).get(key)
+        return self._upper.get(key) or self._lower.get(key)
 
-    def keep(self, key: PageKey, page: Page) -> None:
-        """Caches a page. If the cache is full, evicts the page that was cached first."""
-        pages = self._pages_for(key)
-        with self._lock:
-            if len(pages) >= self._max_pages:
-                pages.pop(next(iter(pages)))
-            pages[key] = page
-
-    def drop(self, key: PageKey) -> None:
-        """Evicts a page that no later block will read."""
-        with self._lock:
-            self._pages_for(key).pop(key, None)
-
-    def _pages_for(self, key: PageKey) -> dict[PageKey, Page]:
-        is_upper = not key.tree and len(key.prefix) <= UPPER_DIGITS
-        return self._upper if is_upper else self._lower
+    def advance(self, update: TreeUpdate) -> None:
+        """Takes the pages that a block wrote, and drops those that it made stale."""
+        upper, lower = self._upper, self._lower
+        for key in update.stale:
+            if upper.pop(key, None) is None:
+                lower.pop(key, None)
+        for key, page in update.pages.items():
+            if len(key) <= _UPPER_KEY_SIZE and not key[HEIGHT_SIZE]:  # no twin's id follows
+                upper[key] = page
+            else:
+                lower[key] = page
+        for _ in range(len(lower) - self._max_lower_pages):
+            lower.popitem(last=False)
 
 
 class ChainTrees:
@@ -87,18 +89,14 @@ class ChainTrees:
 
     def tree_page(self, key: PageKey) -> Page:
         """Returns a page of the state tree or of a twin's."""
-        page = self._cache.get(key)
-        if page is None:
-            page = self._stored_page(key)
-            self._cache.keep(key, page)
-        return page
+        return self._cache.get(key) or self._stored_page(key)
 
     def _stored_page(self, key: PageKey) -> Page:
-        record = self._view.get(page_key(key))
+        record = self._view.get(PAGE_PREFIX + key)
         if record is None:
             raise damaged(f"{_page_name(key)} is missing", REBUILD_CHAIN)
         try:
-            return Page.decode(record)
+            return decode_page(record)
         except LedgerError as error:
             raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 
@@ -143,4 +141,5 @@ class ChainTrees:
 
 
 def _page_name(key: PageKey) -> str:
-    return key.description[0].upper() + key.description[1:]
+    description = describe_page(key)
+    return description[0].upper() + description[1:]

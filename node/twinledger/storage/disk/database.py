@@ -28,7 +28,7 @@ _NO_MORE_FILES: Final = ("Too many open files",)
 _NO_ROOM: Final = ("No space left on device", "Disk quota exceeded")
 _MISSING: Final = ("No such file or directory", "does not exist")
 WRITE_BUFFER_BYTES: Final = 8 << 20
-"""Per store. At most two buffers are replayed into files at start: see the disk reserve."""
+"""The default. At most two buffers are replayed into files at start: see the disk reserve."""
 
 
 class View:
@@ -123,7 +123,14 @@ class Database(View):
     """One LevelDB. Any thread may read; one thread at a time may write."""
 
     def __init__(
-        self, path: Path, remedy: Remedy, *, create: bool = False, cache_bytes: int
+        self,
+        path: Path,
+        remedy: Remedy,
+        *,
+        create: bool = False,
+        cache_bytes: int,
+        write_buffer_bytes: int = WRITE_BUFFER_BYTES,
+        compress: bool = True,
     ) -> None:
         """Opens the database in a folder. Creates it if, and only if, `create` is set.
 
@@ -137,7 +144,8 @@ class Database(View):
                 create_if_missing=create,
                 error_if_exists=create,
                 paranoid_checks=True,
-                write_buffer_size=WRITE_BUFFER_BYTES,
+                write_buffer_size=write_buffer_bytes,
+                compression="snappy" if compress else None,
                 lru_cache_size=cache_bytes,
                 bloom_filter_bits=10,
             )
@@ -145,6 +153,7 @@ class Database(View):
             raise _translated(error, path.name, remedy, "open") from error
         super().__init__(source, path.name, remedy)
         self._path = path
+        self._write_buffer_bytes = write_buffer_bytes
         self._failure: StorageFailure | LedgerError | None = None
         self._directory_time_ns = 0
         self._sync_names()
@@ -160,11 +169,12 @@ class Database(View):
             raise self._failure
         try:
             batch = self._source.write_batch(sync=sync)
+            put, delete = batch.put, batch.delete
             for key, value in changes:
                 if value is None:
-                    batch.delete(key)
+                    delete(key)
                 else:
-                    batch.put(key, value)
+                    put(key, value)
             batch.write()
             if sync:
                 self._sync_names()
@@ -197,7 +207,7 @@ class Database(View):
 
         LevelDB does not count data that is not in its tables yet.
         """
-        return int(self._source.approximate_size(start, stop)) + WRITE_BUFFER_BYTES
+        return int(self._source.approximate_size(start, stop)) + self._write_buffer_bytes
 
     def snapshot(self, check_read: CheckRead | None = None) -> Snapshot:
         """Returns the current state, pinned until the caller closes it."""

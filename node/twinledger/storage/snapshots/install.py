@@ -6,7 +6,7 @@ the state. The twins' records in the state pin their trees and histories. Anythi
 snapshot is refused.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -21,12 +21,20 @@ from twinledger.ledger.receipt import Receipt, decode_refusals
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import tree_hash
-from twinledger.ledger.trees.state_tree import TreeUpdate, update
-from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
+from twinledger.ledger.trees.state_tree import PageWriter, update
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY,
+    Branch,
+    Page,
+    PageKey,
+    decode_page,
+    encode_page,
+)
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
+    PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
     Change,
     Location,
@@ -43,7 +51,6 @@ from twinledger.storage.chain.records import (
     header_key,
     history_key,
     index_changes,
-    page_key,
     receipts_key,
     tally_changes,
     transaction_key,
@@ -51,10 +58,9 @@ from twinledger.storage.chain.records import (
     update_key,
     updates_prefix,
 )
-from twinledger.storage.chain.store import CACHE_BYTES
+from twinledger.storage.chain.store import open_database
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import Database, View
-from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.content import (
     CONSORTIUMS,
     HEADERS,
@@ -74,7 +80,7 @@ from twinledger.twins.state_kinds import (
     kind_of,
     twin_leaves,
 )
-from twinledger.twins.tree import update_tree
+from twinledger.twins.tree import leaf_change
 
 _BATCH_BYTES: Final = 1 << 20
 """The size of one batch of written records, or of leaves added to a tree."""
@@ -99,7 +105,7 @@ def install_chain(
         LedgerError: SNAPSHOT_INVALID, DISK_LOW.
         StorageFailure: the disk failed or is full.
     """
-    database = Database(path, REBUILD_CHAIN, create=True, cache_bytes=CACHE_BYTES)
+    database = open_database(path, create=True)
     try:
         installation = _Installation(database, files.manifest, bodies, check_room)
         installation.run(files.pairs(), genesis_header)
@@ -202,7 +208,7 @@ class _Installation:
         parent: Branch | None = None
         for part in _batches(self._state_of(StateLeafKind)):
             done = update(self._pages, parent, head.height, dict(part))
-            self._put(_page_changes(done))
+            self._put(_page_changes(done.pages, done.stale))
             parent = Branch(done.root, head.height)
         if parent is None or parent.hash != head.state_root:
             raise snapshot_invalid(f"its state is not that of height {head.height}")
@@ -212,12 +218,11 @@ class _Installation:
         leaf_count = 0
         for twin in twins(self._chain):
             leaves = twin_leaves(self._chain.scan, twin.twin_id)
-            empty = Branch(EMPTY, 0)
-            done = update_tree(self._pages, twin.twin_id, empty, twin.property_height, leaves)
-            if (done.root if done else EMPTY) != twin.property_root:
+            writer = PageWriter(self._pages, twin.property_height)
+            changes = [leaf_change(*leaf) for leaf in leaves.values()]
+            if writer.change_twin(twin.twin_id, EMPTY, 0, changes) != twin.property_root:
                 raise snapshot_invalid(f"the properties of twin {twin.twin_id} are wrong")
-            if done is not None:
-                self._put(_page_changes(done))
+            self._put(_page_changes(writer.pages))
             leaf_count += len(leaves)
         if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of unknown twins")
@@ -331,7 +336,7 @@ class _Pages:
         self._view = view
 
     def tree_page(self, key: PageKey) -> Page:
-        return Page.decode(self._view.get(page_key(key)) or b"")
+        return decode_page(self._view.get(PAGE_PREFIX + key) or b"")
 
 
 class _HistoryBuilder:
@@ -373,12 +378,12 @@ def _header(raw: bytes) -> BlockHeader:
         raise snapshot_invalid("a header is not readable") from error
 
 
-def _page_changes(update: TreeUpdate) -> Iterator[Change]:
+def _page_changes(pages: Mapping[PageKey, Page], stale: Iterable[PageKey] = ()) -> Iterator[Change]:
     # A stale page may be written again under the same key, so deletions come first.
-    for key in update.stale:
-        yield page_key(key), None
-    for key, page in update.pages.items():
-        yield page_key(key), page.encode()
+    for key in stale:
+        yield PAGE_PREFIX + key, None
+    for key, page in pages.items():
+        yield PAGE_PREFIX + key, encode_page(page)
 
 
 def _location_change(transaction_id: bytes, height: int, index: int) -> Change:

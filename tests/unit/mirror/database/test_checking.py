@@ -194,7 +194,7 @@ def test_an_index_of_sqlite_that_disagrees_with_its_table_is_found(tmp_path):
 def test_the_root_of_sorted_leaves_is_that_of_the_ledgers_tree(beginnings, shared_bytes):
     paths = sorted((bytes(shared_bytes) + each).ljust(32, b"\1") for each in beginnings)
     leaves = [(path, make_leaf(path, bytes(32))) for path in paths]
-    expected = state_tree.update_leaves(MemoryState(), None, 0, list(leaves)).root
+    expected = state_tree.PageWriter(MemoryState(), 0).finish(None, list(leaves)).root
     assert tree_root((path, leaf[:32]) for path, leaf in leaves) == expected
 
 

@@ -15,13 +15,19 @@ from twinledger.ledger.trees.history_proof import verify_consistency, verify_inc
 from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
-from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
+from twinledger.ledger.trees.state_tree import TreeUpdate
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY_PAGE,
+    PageKey,
+    encode_page,
+    page_key,
+)
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import (
     OLDEST_KEY,
+    PAGE_PREFIX,
     STATE_PREFIX,
     history_key,
-    page_key,
     replaced_key,
     stale_key,
 )
@@ -211,31 +217,26 @@ def test_upper_pages_are_not_read_again_from_the_disk(
     assert [key for key in read if key.startswith(b"n")] == []
 
 
-def test_the_cache_of_pages_is_bounded() -> None:
+def written(*keys: PageKey, stale: tuple[PageKey, ...] = ()) -> TreeUpdate:
+    return TreeUpdate(bytes(32), dict.fromkeys(keys, EMPTY_PAGE), stale)
+
+
+@pytest.mark.parametrize(("prefix", "tree"), [(b"abcde", b""), (b"", b"a"), (b"", b"pump")])
+def test_lower_pages_are_bounded_and_do_not_crowd_out_the_upper_ones(
+    prefix: bytes, tree: bytes
+) -> None:
     cache = PageCache(2)
-    keys = [PageKey(height, b"") for height in range(3)]
-    for key in keys:
-        cache.keep(key, EMPTY_PAGE)
-    assert [cache.get(key) for key in keys] == [None, EMPTY_PAGE, EMPTY_PAGE]
-    cache.drop(keys[1])
-    cache.drop(keys[1])
-    assert cache.get(keys[1]) is None
+    keys = [page_key(0, b"abcd"), *(page_key(height, prefix, tree) for height in range(3))]
+    cache.advance(written(*keys))
+    assert [cache.get(key) for key in keys] == [EMPTY_PAGE, None, EMPTY_PAGE, EMPTY_PAGE]
+    cache.advance(written(stale=tuple(keys[:3])))
+    assert [cache.get(key) for key in keys] == [None, None, None, EMPTY_PAGE]
 
 
-def test_lower_pages_do_not_crowd_out_the_upper_ones() -> None:
-    cache = PageCache(2)
-    upper, lower = PageKey(0, b"abc"), [PageKey(height, b"abcd") for height in range(3)]
-    for key in (upper, *lower):
-        cache.keep(key, EMPTY_PAGE)
-    assert [cache.get(key) for key in (upper, *lower)] == [EMPTY_PAGE, None, EMPTY_PAGE, EMPTY_PAGE]
-
-
-def test_pages_of_twins_do_not_crowd_out_the_upper_ones_of_the_state_tree() -> None:
-    cache = PageCache(2)
-    upper, twins = PageKey(0, b""), [PageKey(height, b"", b"pump") for height in range(3)]
-    for key in (upper, *twins):
-        cache.keep(key, EMPTY_PAGE)
-    assert [cache.get(key) for key in (upper, *twins)] == [EMPTY_PAGE, None, EMPTY_PAGE, EMPTY_PAGE]
+def test_proofs_of_old_heights_do_not_fill_the_cache(node: Node) -> None:
+    check_height(node, 8, grown(node, 10, random.Random(6))[8])
+    assert node.chain._pages.get(page_key(8, b"")) is None
+    assert node.chain._pages.get(page_key(10, b"")) is not None
 
 
 # Damage: LevelDB finds the records whole, but they are not what was written.
@@ -251,7 +252,7 @@ def removed(key: bytes) -> Edit:
     return lambda database: database.delete(key)
 
 
-ROOT_PAGE = page_key(PageKey(5, b""))
+ROOT_PAGE = PAGE_PREFIX + page_key(5, b"")
 
 
 @pytest.mark.parametrize(
@@ -259,7 +260,7 @@ ROOT_PAGE = page_key(PageKey(5, b""))
     [
         (removed(ROOT_PAGE), "page '' of height 5 is missing"),
         (put(ROOT_PAGE, b"short"), "page '' of height 5 is not readable"),
-        (put(ROOT_PAGE, EMPTY_PAGE.encode()), "state tree is not that of height 5"),
+        (put(ROOT_PAGE, encode_page(EMPTY_PAGE)), "state tree is not that of height 5"),
         (removed(history_key(SubtreeId(0, 5))), "hash 5 of level 0 is missing"),
         (put(history_key(SubtreeId(0, 5)), bytes(32)), "does not end with height 5"),
         (put(history_key(SubtreeId(0, 5)), b"short"), "hash 5 of level 0 is missing"),
@@ -297,7 +298,10 @@ def below(database: plyvel.DB) -> bytes:
     ("edit", "message"),
     [
         (lambda database: database.delete(below(database)), "is missing"),
-        (lambda database: database.put(below(database), EMPTY_PAGE.encode()), "unexpected content"),
+        (
+            lambda database: database.put(below(database), encode_page(EMPTY_PAGE)),
+            "unexpected content",
+        ),
         (put(STATE_PREFIX + b"twin/7", b"forged"), "height 5 does not match its root"),
         (removed(STATE_PREFIX + b"twin/7"), "height 5 does not match its root"),
     ],

@@ -18,9 +18,15 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
-from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, Page, PageKey
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY_PAGE,
+    Page,
+    PageKey,
+    encode_page,
+    page_key,
+)
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.records import STATE_PREFIX, page_key, replaced_key
+from twinledger.storage.chain.records import PAGE_PREFIX, STATE_PREFIX, replaced_key
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.log.store import LogStore
 from twinledger.twins.records import TwinRecord
@@ -240,12 +246,12 @@ def test_pruning_leaves_nothing_of_a_twins_tree_behind(ledger: Ledger) -> None:
 def test_the_pages_of_the_trees_are_apart(ledger: Ledger) -> None:
     """A twin's id must not lead to a page of the state tree, nor to that of another twin."""
     keys = [
-        PageKey(1, b"ab"),
-        PageKey(1, b"b", b"a"),
-        PageKey(1, b"", b"ab"),
-        PageKey(1, b"", b"a"),
+        page_key(1, b"ab"),
+        page_key(1, b"b", b"a"),
+        page_key(1, b"", b"ab"),
+        page_key(1, b"", b"a"),
     ]
-    assert len({page_key(key) for key in keys}) == len(keys)
+    assert len(set(keys)) == len(keys)
     ledger.commit(
         [create("a", set_("x", 1)), create("ab", set_("x", 1)), create("0", set_("x", 1))]
     )
@@ -265,7 +271,7 @@ Edit = Callable[[plyvel.DB], None]
 RECORD = b"property/a/reported/p7"
 
 
-PAGE = page_key(PageKey(2, b"", b"a"))
+PAGE = PAGE_PREFIX + page_key(2, b"", b"a")
 
 
 def put(key: bytes, value: bytes) -> Edit:
@@ -312,7 +318,7 @@ def test_a_damaged_record_is_found_on_proving(ledger: Ledger, edit: Edit, height
 
 
 @pytest.mark.parametrize(
-    "edit", [removed(PAGE), put(PAGE, b"short"), put(PAGE, EMPTY_PAGE.encode())]
+    "edit", [removed(PAGE), put(PAGE, b"short"), put(PAGE, encode_page(EMPTY_PAGE))]
 )
 def test_a_damaged_page_is_found_on_proving_a_leaf(ledger: Ledger, edit: Edit) -> None:
     ledger.commit([create("a", *[set_(f"p{n}", n) for n in range(40)])])
@@ -324,6 +330,6 @@ def test_a_damaged_page_is_found_on_proving_a_leaf(ledger: Ledger, edit: Edit) -
 
 def test_a_damaged_page_is_named_by_its_twin(ledger: Ledger) -> None:
     ledger.commit([create("a", set_("x", 1))])
-    edited(ledger, removed(page_key(PageKey(1, b"", b"a"))))
+    edited(ledger, removed(PAGE_PREFIX + page_key(1, b"", b"a")))
     with refused(Code.DATA_DAMAGED, "Twin a's page '' of height 1 is missing"):
         ledger.commit([update("a", set_("x", 2))])
