@@ -1,6 +1,5 @@
 """The command line of scripts/bench. A benchmark is imported only when it is run."""
 
-import sys
 from importlib import import_module
 from typing import Final
 
@@ -9,6 +8,9 @@ import click
 DEFAULT: Final = "speed"
 COMMANDS: Final = {
     DEFAULT: "speed.main",
+    "overload": "speed.overload",
+    "prepare": "speed.preparing",
+    "report": "speed.reporting",
     "failover": "cluster.failover",
     "distance": "cluster.distance",
     "reads": "cluster.reads",
@@ -52,4 +54,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:], "scripts/bench")
+    main(prog_name="scripts/bench")

@@ -11,13 +11,15 @@ up to a block of answers at each end.
 import asyncio
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
 VALUE_BYTES: Final = 256
 KEYS: Final = 1_000
 """The number of keys or twins that the writes cycle through."""
+PATIENCE_SECONDS: Final = 60.0
+"""How long a system may leave everything unanswered before the run fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,14 +75,26 @@ class Run:
         self._next = 0
         self._latencies: list[float] = []
 
-    def take(self) -> tuple[int, float] | None:
-        """Returns the next request's number and the time it is due; None once the run is over."""
-        number, now, rate = self._next, self._clock(), self.load.rate
-        due = now if rate is None else self._started + number / rate
-        if number >= self._count or max(now, due) >= self._started + self.load.seconds:
-            return None
+    def next_due(self) -> float | None:
+        """Returns the time at which the next request is due; None once the run is over."""
+        now, rate = self._clock(), self.load.rate
+        due = now if rate is None else self._started + self._next / rate
+        over = self._next >= self._count or max(now, due) >= self._started + self.load.seconds
+        return None if over else due
+
+    def take(self) -> int:
+        """Returns the number of the next request, which the caller must send."""
         self._next += 1
-        return number, due
+        return self._next - 1
+
+    def take_due(self, count_max: int) -> dict[int, float]:
+        """Takes the requests that are due by now, and returns their due times by number."""
+        taken: dict[int, float] = {}
+        while len(taken) < count_max and (due := self.next_due()) is not None:
+            if due > self._clock():
+                break
+            taken[self.take()] = due
+        return taken
 
     async def wait_until(self, due: float) -> None:
         """Waits for a time; if it has passed, returns without letting other tasks run."""
@@ -91,6 +105,10 @@ class Run:
         """Records that the request that was due at this time has just been answered."""
         self._last_answer = self._clock()
         self._latencies.append(self._last_answer - due)
+
+    def extend(self) -> None:
+        """Counts the time until now as part of the run, for work that outlasts the answers."""
+        self._last_answer = self._clock()
 
     def result(self) -> Measurement:
         """Returns the measurement.
@@ -118,8 +136,8 @@ def calls(send: Send) -> Driver:
     """Returns a driver with one task for each request in flight."""
 
     async def work(run: Run) -> None:
-        while request := run.take():
-            number, due = request
+        while (due := run.next_due()) is not None:
+            number = run.take()
             await run.wait_until(due)
             await send(number)
             run.answered(due)
@@ -128,6 +146,45 @@ def calls(send: Send) -> Driver:
         async with asyncio.TaskGroup() as workers:
             for _ in range(run.load.in_flight):
                 workers.create_task(work(run))
+
+    return drive
+
+
+def pipelined(
+    send: Callable[[list[int]], Awaitable[object]], receive: Callable[[], Awaitable[Iterable[int]]]
+) -> Driver:
+    """Returns a driver that sends all due requests together, as far as there is room.
+
+    Args:
+        send: Sends the requests with these numbers, without waiting for their answers.
+        receive: Waits for answers, and returns their requests' numbers; raises if one failed.
+    """
+
+    async def drive(run: Run) -> None:
+        in_flight: dict[int, float] = {}
+        changed = asyncio.Event()
+
+        async def collect() -> None:
+            while True:
+                for number in await receive():
+                    run.answered(in_flight.pop(number))
+                changed.set()
+
+        async def until_fewer_than(count: int) -> None:
+            while len(in_flight) >= count:
+                changed.clear()
+                await asyncio.wait_for(changed.wait(), PATIENCE_SECONDS)
+
+        async with asyncio.TaskGroup() as tasks:
+            collecting = tasks.create_task(collect())
+            while (due := run.next_due()) is not None:
+                await run.wait_until(due)
+                if batch := run.take_due(run.load.in_flight - len(in_flight)):
+                    in_flight.update(batch)
+                    await send(list(batch))
+                await until_fewer_than(run.load.in_flight)
+            await until_fewer_than(1)
+            collecting.cancel()
 
     return drive
 

@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from typing import Final
 
+from twinledger.execution import step
 from twinledger.ledger.keys import SigningKey, verify
 
 _CHECKS: Final = 500
@@ -22,6 +23,16 @@ def machine() -> str:
     """Returns a one-line description of this machine."""
     memory = round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30)
     return f"{cores()} cores, {memory} GiB, {platform.system()}, Python {platform.python_version()}"
+
+
+def cores_are_compiled() -> bool:
+    """Returns whether execution runs compiled here, and so in the nodes that start from here."""
+    return not (step.__file__ or "").endswith(".py")
+
+
+def cache_folder() -> Path:
+    """Returns the folder for what takes long to build. It can be deleted at any time."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "twinledger-bench"
 
 
 def seconds_per_check() -> float:

@@ -7,7 +7,6 @@ and 2 of a PutRequest; of a StatusResponse only the header's member id and the l
 import asyncio
 import os
 import shutil
-import socket
 import subprocess
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -17,14 +16,16 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from scripts.benchmark.load import KEYS, VALUE_BYTES, Workload, calls
+from scripts.benchmark.load import KEYS, PATIENCE_SECONDS, VALUE_BYTES, Workload, calls, pipelined
 from scripts.benchmark.measuring import Servers
+from scripts.benchmark.systems.lean_grpc import LeanConnection
+from twinledger.devnet.creation import free_ports
 
 NODES = 3
 _HOST = "127.0.0.1"
 _START_SECONDS = 30.0
 _POLL_SECONDS = 0.1
-_CALL_SECONDS = 30.0
+_PUT = "/etcdserverpb.KV/Put"
 
 
 _PROGRAM = shutil.which("etcd")
@@ -48,30 +49,21 @@ def _program() -> str:
 
 
 @asynccontextmanager
-async def cluster(folder: Path) -> AsyncIterator[tuple[Workload, Servers]]:
-    """Runs three nodes that store their data in `folder`, and yields puts to their leader."""
-    ports = _free_ports(2 * NODES)
+async def cluster(folder: Path) -> AsyncIterator[tuple[str, Servers]]:
+    """Runs three nodes that store their data in `folder`, and yields the leader's address."""
+    ports = free_ports(2 * NODES)
     clients, peers = ports[:NODES], ports[NODES:]
     processes = [_start(folder, number, clients, peers) for number in range(NODES)]
     try:
         addresses = [f"{_HOST}:{port}" for port in clients]
         leader = await _await_leader(addresses)
         pids = [process.pid for process in processes]
-        async with grpc.aio.insecure_channel(leader) as channel:
-            yield puts(channel), Servers(pids.pop(addresses.index(leader)), tuple(pids))
+        yield leader, Servers(pids.pop(addresses.index(leader)), tuple(pids))
     finally:
         for process in processes:
             process.kill()  # after SIGTERM a leader tries for seconds to hand over
         for process in processes:
             process.wait()
-
-
-def _free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server((_HOST, 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 def _start(
@@ -152,8 +144,26 @@ def put_request(key: bytes, value: bytes) -> bytes:
     return b"\x0a" + _number(len(key)) + key + b"\x12" + _number(len(value)) + value
 
 
-def puts(channel: grpc.aio.Channel) -> Workload:
-    """Returns the workload of one Put call for each write."""
-    put = channel.unary_unary("/etcdserverpb.KV/Put", bytes, bytes)
-    requests = [put_request(b"bench-%04d" % key, os.urandom(VALUE_BYTES)) for key in range(KEYS)]
-    return lambda _: calls(lambda number: put(requests[number % KEYS], timeout=_CALL_SECONDS))
+def _requests() -> list[bytes]:
+    return [put_request(b"bench-%04d" % key, os.urandom(VALUE_BYTES)) for key in range(KEYS)]
+
+
+@asynccontextmanager
+async def puts(address: str) -> AsyncIterator[Workload]:
+    """Yields the workload of Put calls through grpc.aio, the client that our Submit gets too."""
+    requests = _requests()
+    async with grpc.aio.insecure_channel(address) as channel:
+        put = channel.unary_unary(_PUT, bytes, bytes)
+        yield lambda _: calls(lambda n: put(requests[n % KEYS], timeout=PATIENCE_SECONDS))
+
+
+@asynccontextmanager
+async def lean_puts(address: str) -> AsyncIterator[Workload]:
+    """Yields the workload of the same calls through a client that leaves the cores to etcd."""
+    requests = _requests()
+    async with LeanConnection.open(address, _PUT) as connection:
+
+        async def send(numbers: list[int]) -> None:
+            await connection.send({number: requests[number % KEYS] for number in numbers})
+
+        yield lambda _: pipelined(send, connection.receive)

@@ -4,7 +4,6 @@ Transactions are signed before the clock starts, because in practice many device
 machine that orders them. Every node checks every signature while the clock runs.
 """
 
-import asyncio
 import itertools
 import os
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -13,10 +12,20 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from scripts.benchmark.load import KEYS, VALUE_BYTES, Driver, Run, Workload, calls
+from scripts.benchmark.load import (
+    KEYS,
+    PATIENCE_SECONDS,
+    VALUE_BYTES,
+    Driver,
+    Run,
+    Workload,
+    calls,
+    pipelined,
+)
 from scripts.benchmark.measuring import Servers
 from twinledger.client import Ledger, Operation, SignedTransaction, connect
-from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.nodes import RemoteNode, endpoints_named, endpoints_of
+from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.ledger import session_of
 from twinledger.client.operations import create_twin, set_property, update_twin
 from twinledger.devnet.control import Devnet
@@ -27,7 +36,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 NODES: Final = 3
-CALL_SECONDS: Final = 60.0
 
 Supply = Callable[[int], Sequence[SignedTransaction]]
 """Signs so many new transactions."""
@@ -56,9 +64,9 @@ class Consortium:
 
     async def settle(self) -> None:
         """Waits until the followers have executed all that the leader has."""
-        wanted = await height(self.client)
+        wanted = await height(stubs_of(self.client))
         for follower in self.followers.values():
-            while await height(follower, wanted) < wanted:
+            while await height(stubs_of(follower), wanted) < wanted:
                 pass
 
 
@@ -96,15 +104,25 @@ def stubs_of(client: Ledger) -> RemoteNode:
     return session_of(client).nodes.current
 
 
-async def height(client: Ledger, min_height: int = 0) -> int:
-    """Returns the height that a client's node has executed, after waiting for `min_height`."""
+@asynccontextmanager
+async def stubs_at(devnet: Devnet, node: NodeEntry) -> AsyncIterator[RemoteNode]:
+    """Yields the stubs of a node. Unlike a client they ask nothing first, so they suit any node."""
+    layout = devnet.layout
+    (endpoint,) = endpoints_named(node.name, endpoints_of(layout.profile))
+    stubs = RemoteNode.at(endpoint, ReadTokens(layout.identity(), layout.chain_id))
+    async with stubs.channel:
+        yield stubs
+
+
+async def height(stubs: RemoteNode, min_height: int = 0) -> int:
+    """Returns the height that a node has executed, after waiting for `min_height`."""
     request = ledger_service_pb2.GetHeadRequest(min_height=min_height)
-    return (await stubs_of(client).ledger.GetHead(request, timeout=CALL_SECONDS)).height
+    return (await stubs.ledger.GetHead(request, timeout=PATIENCE_SECONDS)).height
 
 
 async def create_twins(client: Ledger) -> None:
     """Creates the twins that the benchmark writes to."""
-    await client.submit(*(create_twin(twin_name(number)) for number in range(KEYS)))
+    await client.submit(*(create_twin(twin_name(each)) for each in range(KEYS)), certified=True)
 
 
 def twin_name(number: int, twins: int = KEYS) -> str:
@@ -124,37 +142,28 @@ def updates(client: Ledger, *, twins: int = KEYS, each: int = 1) -> Supply:
 
 
 def streamed(client: Ledger, supply: Supply | None = None) -> Workload:
-    """Returns the workload of one SubmitStream, driven by the SDK's pipeline."""
+    """Returns the workload of one SubmitStream."""
     sign = supply or updates(client)
-    return lambda count: stream(client, sign(count))
+    return lambda count: stream(client, sign(count).__getitem__)
 
 
-def stream(client: Ledger, transactions: Sequence[SignedTransaction]) -> Driver:
-    """Returns the driver that sends these transactions through the SDK's pipeline."""
+def stream(client: Ledger, transaction: Callable[[int], SignedTransaction]) -> Driver:
+    """Returns a driver that sends the transaction of each number through the SDK's pipeline."""
 
     async def drive(run: Run) -> None:
-        due_at: dict[bytes, float] = {}
+        number_of: dict[bytes, int] = {}
 
-        async def feed() -> None:
-            while True:
-                await pipeline.wait_room()
-                if not (request := run.take()):
-                    return pipeline.end()
-                number, due = request
-                await run.wait_until(due)
-                due_at[transactions[number].id] = due
-                pipeline.add([transactions[number]])
+        async def send(numbers: list[int]) -> None:
+            transactions = [transaction(number) for number in numbers]
+            number_of.update(zip([each.id for each in transactions], numbers, strict=True))
+            pipeline.add(transactions)
 
-        async with (
-            client.pipeline(window=run.load.in_flight) as pipeline,
-            asyncio.TaskGroup() as tasks,
-        ):
-            tasks.create_task(feed())
-            while results := await pipeline.take():
-                for result in results:
-                    if not result.receipt.committed:
-                        raise RuntimeError(f"a write was rejected: {result.receipt.outcome}")
-                    run.answered(due_at.pop(result.transaction.id))
+        async def receive() -> list[int]:
+            # `receipt` raises unless the transaction took effect.
+            return [number_of.pop(each.receipt.transaction_id) for each in await pipeline.take()]
+
+        async with client.pipeline(window=run.load.in_flight) as pipeline:
+            await pipelined(send, receive)(run)
 
     return drive
 
@@ -167,7 +176,7 @@ def submitted(client: Ledger) -> Workload:
         requests = [ledger_service_pb2.SubmitRequest(transaction=each.raw) for each in sign(count)]
 
         async def send(number: int) -> None:
-            status = (await submit(requests[number], timeout=CALL_SECONDS)).status
+            status = (await submit(requests[number], timeout=PATIENCE_SECONDS)).status
             if status.stage != ledger_service_pb2.STAGE_COMMITTED:
                 raise RuntimeError(f"a write was not committed: {status}")
 

@@ -1,0 +1,17 @@
+"""Builds ahead of time what the first run would otherwise have to build."""
+
+import click
+
+from scripts.benchmark.speed import growth
+from scripts.benchmark.speed.main import TWINS, numbers
+from scripts.benchmark.systems import cometbft
+
+
+@click.command()
+@click.option("--twins", default=TWINS, show_default=True, type=numbers, help="Sizes of ledgers.")
+def main(twins: tuple[int, ...]) -> None:
+    """Builds CometBFT and the large ledgers into the cache folder."""
+    if cometbft.available():
+        cometbft.build()
+    for count in twins:
+        click.echo(growth.built(count).path)

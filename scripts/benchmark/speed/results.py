@@ -1,0 +1,228 @@
+"""The results of a run, their JSON form, and the ratios by which they are judged."""
+
+import json
+import time
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Final, Self
+
+from pydantic import TypeAdapter
+
+from scripts.benchmark.machine import cores_are_compiled, machine, seconds_per_check
+from scripts.benchmark.measuring import Figures
+
+_IN_FLIGHT: Final = 256
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUp:
+    """A backlog of updates, and the updates a second: live, fetched from the leader, replayed."""
+
+    backlog: int
+    live: float
+    from_leader: float
+    replay: float
+
+
+@dataclass(frozen=True, slots=True)
+class Size:
+    """Three nodes whose ledger has so many twins.
+
+    Attributes:
+        twins: How many.
+        start_seconds: From starting the three programs until all follow a leader.
+        resident_mb: The resident memory of the largest node after the run.
+        own_mb: The same without mapped files, which the kernel can drop at any time.
+        disk_mb: The size of a data folder before the run.
+        figures: The run: a stream of updates to random twins.
+    """
+
+    twins: int
+    start_seconds: float
+    resident_mb: float
+    own_mb: float
+    disk_mb: float
+    figures: Figures
+
+
+@dataclass(frozen=True, slots=True)
+class Interval:
+    """A part of an overload: its end, rates a second, latency and the largest node's memory."""
+
+    until_seconds: float
+    committed: float
+    refused: float
+    p99_ms: float
+    resident_mb: float
+    own_mb: float
+
+
+@dataclass(frozen=True, slots=True)
+class Overload:
+    """Three nodes that are offered more than they can take. Rates are updates a second.
+
+    Attributes:
+        peak: The best rate of a closed loop just before.
+        offered: The rate of the open loop.
+        committed: The rate that was committed while it lasted.
+        p50_ms: The median latency of the committed, from the time they were due.
+        p99_ms: Their 99th percentile.
+        max_ms: Their longest.
+        refusals: How many were refused, by gRPC status and code.
+        without_delay: How many refusals named no time to wait.
+        delay_ms: The mean time to wait that the others named.
+        unsent: How many were given up because the node did not read them within a second.
+        elections: By how much the term grew.
+        recovery_seconds: From the end until every node is idle and a new write was committed.
+        intervals: The course of it.
+    """
+
+    peak: float
+    offered: float
+    committed: float
+    p50_ms: float
+    p99_ms: float
+    max_ms: float
+    refusals: dict[str, int]
+    without_delay: int
+    delay_ms: float
+    unsent: int
+    elections: int
+    recovery_seconds: float
+    intervals: list[Interval]
+
+
+@dataclass(slots=True)
+class Results:
+    """All that one run measured.
+
+    Attributes:
+        machine: The machine's description.
+        date: The day, as in 2026-12-26.
+        compiled: Whether the nodes' pure packages ran compiled.
+        signature_us: The CPU time of a signature check, which shows how fast the machine was.
+        versions: Those of the other systems that were measured.
+        runs: The runs of each workload, in closed and open loops.
+        catch_up: None if it was not measured.
+        sizes: The runs by the number of twins, ascending.
+        overload: None if it was not measured.
+    """
+
+    machine: str
+    date: str
+    compiled: bool
+    signature_us: float
+    versions: list[str] = field(default_factory=list)
+    runs: dict[str, list[Figures]] = field(default_factory=dict)
+    catch_up: CatchUp | None = None
+    sizes: list[Size] = field(default_factory=list)
+    overload: Overload | None = None
+
+    @classmethod
+    def begin(cls) -> Self:
+        """Returns empty results for this machine and day."""
+        day = time.strftime("%Y-%m-%d")
+        return cls(machine(), day, cores_are_compiled(), seconds_per_check() * 1e6)
+
+    @classmethod
+    def load(cls, file: Path) -> Self:
+        """Reads what `save` wrote."""
+        return TypeAdapter(cls).validate_json(file.read_bytes())
+
+    def save(self, file: Path) -> None:
+        """Writes the results and their ratios as JSON, with five significant digits."""
+        text = json.dumps(asdict(self) | {"ratios": [asdict(each) for each in ratios(self)]})
+        rounded = json.loads(text, parse_float=lambda number: float(f"{float(number):.5g}"))
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps(rounded, indent=1) + "\n")
+
+    @property
+    def circumstances(self) -> str:
+        """The day, the machine and the form of the code, in one line."""
+        form = "compiled" if self.compiled else "interpreted"
+        return f"{self.date}; {self.machine}, {form}; a signature check: {self.signature_us:.0f} us"
+
+    def closed(self, workload: str, in_flight: int | None = None) -> list[Figures]:
+        """Returns a workload's closed loops: all, or those with so many in flight."""
+        runs = (each for each in self.runs.get(workload, ()) if each.offered is None)
+        return [each for each in runs if in_flight in (None, each.in_flight)]
+
+    def open(self, workload: str) -> list[Figures]:
+        """Returns a workload's open loops."""
+        return [each for each in self.runs.get(workload, ()) if each.offered is not None]
+
+
+@dataclass(frozen=True, slots=True)
+class Ratio:
+    """One measure with its goal.
+
+    Attributes:
+        measure: What is compared.
+        value: None if a part of it was not measured.
+        goal: The least value that is wanted, or with `at_most` the greatest.
+        at_most: Whether less is better.
+        over_lean: For a comparison with etcd, the value when etcd has the lean client.
+    """
+
+    measure: str
+    value: float | None
+    goal: float
+    at_most: bool = False
+    over_lean: float | None = None
+
+    @property
+    def met(self) -> bool:
+        """Whether it was measured and reaches its goal."""
+        if self.value is None:
+            return False
+        return self.value <= self.goal if self.at_most else self.value >= self.goal
+
+
+def ratios(results: Results) -> list[Ratio]:
+    """Returns the measures that have goals. Another system counts with its best closed loop."""
+
+    def rate(workload: str, in_flight: int | None = None) -> float | None:
+        return max((each.rate for each in results.closed(workload, in_flight)), default=None)
+
+    def alone(workload: str) -> float | None:
+        return min((each.p50_ms for each in results.closed(workload, 1)), default=None)
+
+    def over_etcd(measure: str, ours: float | None, goal: float) -> Ratio:
+        lean = _over(ours, rate("etcd-lean"))
+        return Ratio(measure, _over(ours, rate("etcd")), goal, over_lean=lean)
+
+    stream, sdk, submit = (rate(each, _IN_FLIGHT) for each in ("stream", "sdk", "submit"))
+    slower, than_lean = (_over(alone("submit"), alone(each)) for each in ("etcd", "etcd-lean"))
+    return [
+        Ratio("one stream, 256 in flight, over CometBFT", _over(stream, rate("cometbft")), 1.0),
+        over_etcd("the same over etcd", stream, 0.45),
+        over_etcd("signed in groups, over etcd", rate("groups"), 1.0),
+        Ratio("256 `twins.update` calls, over the stream", _over(sdk, stream), 0.8),
+        over_etcd("256 bare `Submit` calls, over etcd", submit, 0.2),
+        Ratio("one client: median latency over etcd's", slower, 2.5, True, than_lean),
+        over_etcd("updates in transactions of 50, over etcd", rate("fifty"), 1.0),
+        *_growth(results.sizes),
+        *_catching_up(results.catch_up),
+    ]
+
+
+def _growth(sizes: list[Size]) -> list[Ratio]:
+    if len(sizes) <= 1:
+        return [Ratio("rate at 1,000,000 twins over that at 10,000", None, 0.8)]
+    least, *_, most = sizes
+    kept = most.figures.rate / least.figures.rate
+    return [
+        Ratio(f"rate at {most.twins:,} twins over that at {least.twins:,}", kept, 0.8),
+        Ratio("resident memory of a node there, MB", most.resident_mb, 600, at_most=True),
+    ]
+
+
+def _catching_up(rates: CatchUp | None) -> list[Ratio]:
+    return [
+        Ratio("replay over the live rate", rates.replay / rates.live if rates else None, 3),
+        Ratio("catch-up over the live rate", rates.from_leader / rates.live if rates else None, 3),
+    ]
+
+
+def _over(numerator: float | None, denominator: float | None) -> float | None:
+    return numerator / denominator if numerator and denominator else None
