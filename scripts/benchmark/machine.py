@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from twinledger.execution import step
+from twinledger.compiled import FORM
 from twinledger.ledger.keys import SigningKey, verify
 
 _CHECKS: Final = 500
@@ -26,8 +26,8 @@ def machine() -> str:
 
 
 def cores_are_compiled() -> bool:
-    """Returns whether execution runs compiled here, and so in the nodes that start from here."""
-    return not (step.__file__ or "").endswith(".py")
+    """Returns whether the cores run compiled here, and so in the nodes that start from here."""
+    return FORM == "compiled"
 
 
 def cache_folder() -> Path:

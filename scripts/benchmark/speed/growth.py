@@ -1,7 +1,7 @@
 """Measures the start, the rate and the memory of nodes by the number of twins in their ledger.
 
 Such a ledger is built once, without consensus: blocks are executed straight into the first node's
-stores. That devnet stays in the cache folder, and each run gives a copy of its stores to every node.
+stores. That devnet stays in the cache folder, and each run gives every node a copy of them.
 """
 
 import itertools
@@ -40,6 +40,7 @@ _TWINS_IN_TRANSACTION: Final = 500
 _TRANSACTIONS_IN_BLOCK: Final = 5
 """As many as the default limits allow, because large blocks rewrite fewer pages of the trees."""
 _LIFETIME_US: Final = 60_000_000
+_QUIET_SECONDS: Final = 0.5
 _STORES: Final = ("log", "log.marker", "chain")
 
 
@@ -100,10 +101,17 @@ def _fill(layout: Layout, twins: int) -> None:
         chain.begin()
         for body in _bodies(layout, twins):
             (done,) = chain.extend([(EntryKind.BLOCK, body)])
-            if not all(receipt.committed for receipt in done.receipts) or done.deferred:
+            if done.refusals or done.left_over:
                 raise RuntimeError("a block of new twins no longer fits the default limits")
-        # Otherwise every run would begin with LevelDB's unfinished compactions.
-        chain.stores.chain.reclaim()
+        _wait_for_compactions()
+
+
+def _wait_for_compactions() -> None:
+    """Waits until LevelDB's thread is idle, or every run would begin with the rest of its work."""
+    used = float("-inf")
+    while time.process_time() - used > _QUIET_SECONDS / 20:
+        used = time.process_time()
+        time.sleep(_QUIET_SECONDS)
 
 
 def _bodies(layout: Layout, twins: int) -> Iterator[bytes]:

@@ -2,9 +2,10 @@
 
 import asyncio
 import tempfile
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import click
 
@@ -14,6 +15,8 @@ from scripts.benchmark.speed import catch_up, growth, tables
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd, ledger
+
+Function = TypeVar("Function", bound=Callable[..., Any])
 
 TWINS: Final = "10000,100000"
 _OTHERS: Final = {"etcd": (1, 256), "etcd-lean": (1, 256, 1024), "cometbft": (1, 256, 2048)}
@@ -70,7 +73,7 @@ def _parts(text: str) -> tuple[str, ...]:
     return names
 
 
-def _list_option(name: str, default: str, text: str) -> Any:
+def _list_option(name: str, default: str, text: str) -> Callable[[Function], Function]:
     return click.option(
         name, default=default, type=numbers, metavar="N,...", show_default=bool(default), help=text
     )
@@ -149,7 +152,8 @@ async def _run(
 
     for wanted in plan.in_flight or (kind.in_flight if kind else _OTHERS[name]):
         in_flight = wanted if each == 1 else min(wanted, _UPDATES_IN_FLIGHT_MAX // each)
-        await run(Load(in_flight, plan.seconds), kind and plan.profile_of(f"{name}-{in_flight}"))
+        profile = plan.profile_of(f"{name}-{in_flight}") if kind else None
+        await run(Load(in_flight, plan.seconds), profile)
     best = max(runs, key=lambda figures: figures.rate)
     for percent in plan.open_percent(name):
         await run(Load(2 * best.in_flight, plan.seconds, best.rate / each * percent / 100))
@@ -171,6 +175,7 @@ async def _growth(folder: Path, plan: Plan, results: Results) -> None:
         size = await growth.measure(folder / str(twins), twins, *times, profile)
         results.sizes.append(size)
         click.echo(
-            f"{tables.progress(f'{twins:,} twins', size.figures)}; start {size.start_seconds:.1f} s;"
+            f"{tables.progress(f'{twins:,} twins', size.figures)};"
+            f" start {size.start_seconds:.1f} s;"
             f" {size.resident_mb:.0f} MB, without files {size.own_mb:.0f}"
         )

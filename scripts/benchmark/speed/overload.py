@@ -1,9 +1,9 @@
 """Offers three nodes a multiple of what they can take, for minutes, and watches how they bear it.
 
 The load ignores the delays that refusals name, like a crowd of callers who each come once. To leave
-the cores to the nodes it uses bare streams, and offers a refused transaction again in place of a new
-one. So it signs only about as many as are committed, and holds only those in flight. The peak rate
-is measured with signing, too.
+the cores to the nodes it uses bare streams, and offers a refused transaction again in place of a
+new one. So it signs only about as many as are committed, and holds only those in flight. The peak
+rate is measured with signing, too.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import tempfile
 import time
 from array import array
 from collections import Counter, deque
+from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -24,7 +25,8 @@ from scripts.benchmark.speed import tables
 from scripts.benchmark.speed.results import Interval, Overload, Results
 from scripts.benchmark.systems import ledger
 from twinledger.client import Ledger
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.errors import Code
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _STREAMS: Final = 4
@@ -108,7 +110,7 @@ async def measure(folder: Path, seconds: float, times: float) -> Overload:
 
 
 def _with_status(code: str) -> str:
-    return f"{LedgerError(Code(code)).status} {code}"
+    return f"{CATALOGUE[Code(code)].status} {code}"
 
 
 async def _peak(nodes: ledger.Consortium, seconds: float) -> float:
@@ -124,10 +126,10 @@ async def _peak(nodes: ledger.Consortium, seconds: float) -> float:
 
 async def _offer(client: Ledger, rate: float, seconds: float, tally: Tally) -> None:
     """Sends at a rate through one stream for so long, and returns when all is answered."""
-    call, sign = ledger.stubs_of(client).ledger.SubmitStream(), ledger.updates(client)
+    sign = ledger.updates(client)
     in_flight: dict[int, tuple[bytes, float]] = {}
 
-    async def write() -> None:
+    async def requests() -> AsyncIterator[pb.SubmitStreamRequest]:
         started, number, sequence = time.perf_counter(), 0, 0
         while (elapsed := time.perf_counter() - started) < seconds:
             too_late = max(0, int((elapsed - _LATE_SECONDS_MAX) * rate) - number)
@@ -139,17 +141,14 @@ async def _offer(client: Ledger, rate: float, seconds: float, tally: Tally) -> N
                 in_flight[sequence] = transaction, started + number / rate
                 number, sequence = number + 1, sequence + 1
             if batch:
-                await call.write(pb.SubmitStreamRequest(transactions=batch))
+                yield pb.SubmitStreamRequest(transactions=batch)
             await asyncio.sleep(0 if count == _BATCH_MAX else _TICK_SECONDS)
-        await call.done_writing()
 
-    async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(write())
-        async for response in call:
-            now = time.perf_counter()
-            for result in response.results:
-                transaction, due = in_flight.pop(result.sequence)
-                tally.note(result, transaction, now - due)
+    async for response in ledger.stubs_of(client).ledger.SubmitStream(requests()):
+        now = time.perf_counter()
+        for result in response.results:
+            transaction, due = in_flight.pop(result.sequence)
+            tally.note(result, transaction, now - due)
     if in_flight:
         raise RuntimeError(f"the stream ended with {len(in_flight)} transactions unanswered")
 

@@ -1,4 +1,4 @@
-"""Turns saved results into tables and plots, without measuring anything."""
+"""Turns saved results into tables and plots, and measures nothing."""
 
 from pathlib import Path
 

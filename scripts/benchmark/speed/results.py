@@ -161,14 +161,15 @@ class Ratio:
         value: None if a part of it was not measured.
         goal: The least value that is wanted, or with `at_most` the greatest.
         at_most: Whether less is better.
-        over_lean: For a comparison with etcd, the value when etcd has the lean client.
+        over_best: The same against the other system's best run: with any client and number in
+            flight.
     """
 
     measure: str
     value: float | None
     goal: float
     at_most: bool = False
-    over_lean: float | None = None
+    over_best: float | None = None
 
     @property
     def met(self) -> bool:
@@ -179,28 +180,29 @@ class Ratio:
 
 
 def ratios(results: Results) -> list[Ratio]:
-    """Returns the measures that have goals. Another system counts with its best closed loop."""
+    """Returns the measures that have goals. Another system counts with 256 in flight."""
 
-    def rate(workload: str, in_flight: int | None = None) -> float | None:
-        return max((each.rate for each in results.closed(workload, in_flight)), default=None)
+    def rate(workload: str, in_flight: int | None = None) -> float:
+        return max((each.rate for each in results.closed(workload, in_flight)), default=0)
 
-    def alone(workload: str) -> float | None:
-        return min((each.p50_ms for each in results.closed(workload, 1)), default=None)
+    def alone(workload: str) -> float:
+        return min((each.p50_ms for each in results.closed(workload, 1)), default=0)
 
-    def over_etcd(measure: str, ours: float | None, goal: float) -> Ratio:
-        lean = _over(ours, rate("etcd-lean"))
-        return Ratio(measure, _over(ours, rate("etcd")), goal, over_lean=lean)
+    def over(other: str, measure: str, ours: float, goal: float) -> Ratio:
+        best = max(rate(other), rate(f"{other}-lean"))
+        value = _over(ours, rate(other, _IN_FLIGHT))
+        return Ratio(measure, value, goal, over_best=_over(ours, best))
 
     stream, sdk, submit = (rate(each, _IN_FLIGHT) for each in ("stream", "sdk", "submit"))
     slower, than_lean = (_over(alone("submit"), alone(each)) for each in ("etcd", "etcd-lean"))
     return [
-        Ratio("one stream, 256 in flight, over CometBFT", _over(stream, rate("cometbft")), 1.0),
-        over_etcd("the same over etcd", stream, 0.45),
-        over_etcd("signed in groups, over etcd", rate("groups"), 1.0),
+        over("cometbft", "one stream, 256 in flight, over CometBFT", stream, 1.0),
+        over("etcd", "the same over etcd", stream, 0.45),
+        over("etcd", "signed in groups, over etcd", rate("groups"), 1.0),
         Ratio("256 `twins.update` calls, over the stream", _over(sdk, stream), 0.8),
-        over_etcd("256 bare `Submit` calls, over etcd", submit, 0.2),
+        over("etcd", "256 bare `Submit` calls, over etcd", submit, 0.2),
         Ratio("one client: median latency over etcd's", slower, 2.5, True, than_lean),
-        over_etcd("updates in transactions of 50, over etcd", rate("fifty"), 1.0),
+        over("etcd", "updates in transactions of 50, over etcd", rate("fifty"), 1.0),
         *_growth(results.sizes),
         *_catching_up(results.catch_up),
     ]
@@ -224,5 +226,5 @@ def _catching_up(rates: CatchUp | None) -> list[Ratio]:
     ]
 
 
-def _over(numerator: float | None, denominator: float | None) -> float | None:
+def _over(numerator: float, denominator: float) -> float | None:
     return numerator / denominator if numerator and denominator else None

@@ -72,11 +72,11 @@ def _ratios(results: Results) -> str:
             "not run" if each.value is None else f"{each.value:,.2f}",
             f"{'at most ' if each.at_most else ''}{each.goal:g}",
             "" if each.value is None else ("met" if each.met else "missed"),
-            "" if each.over_lean is None else f"{each.over_lean:.2f}",
+            "" if each.over_best is None else f"{each.over_best:.2f}",
         )
         for each in ratios(results)
     ]
-    return _table(("measure", "now", "goal", "", "over etcd-lean"), rows)
+    return _table(("measure", "now", "goal", "", "over their best"), rows)
 
 
 def _overload(run: Overload) -> list[str]:

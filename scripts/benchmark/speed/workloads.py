@@ -71,7 +71,8 @@ def _watched(nodes: Consortium) -> Workload:
     clients, writes = [nodes.client, *nodes.followers.values()], ledger.streamed(nodes.client)
 
     async def watch(client: Ledger, after: int, counts: asyncio.Queue[int]) -> None:
-        request = twin_service_pb2.WatchRequest(after={"height": after, "index": 2**32 - 1})
+        cursor = twin_service_pb2.Cursor(height=after, index=2**32 - 1)
+        request = twin_service_pb2.WatchRequest(after=cursor)
         async for response in ledger.stubs_of(client).twins.Watch(request):
             counts.put_nowait(len(response.updates))
 

@@ -1,7 +1,8 @@
 """Three local validators of CometBFT with its kvstore, set up for throughput, and their client.
 
-The client sends all due transactions in one batch of `broadcast_tx_async`, and learns from one small
-event for each block how many were committed. It takes them to be the oldest: the mempool is a queue.
+The client sends all due transactions in one batch of `broadcast_tx_async`, and learns from one
+small event for each block how many were committed. It takes them to be the oldest, because the
+mempool is a queue.
 """
 
 import asyncio
