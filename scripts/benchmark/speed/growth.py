@@ -27,12 +27,13 @@ from scripts.benchmark.speed.results import Size
 from scripts.benchmark.systems import ledger
 from twinledger.client import SignedTransaction
 from twinledger.client.operations import create_twin
-from twinledger.client.sending.transactions import sign_transaction
 from twinledger.consensus import EntryKind
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.block import encode_body
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.transaction import SALT_SIZE, Signer, sign
 from twinledger.storage.folder.record import FORMAT
 
 IN_FLIGHT: Final = 256
@@ -50,7 +51,8 @@ async def measure(
     """Starts three nodes with so many twins, and streams updates to twins chosen at random."""
     devnet = Devnet(copy_of(built(twins), folder))
     chance = random.Random(twins)  # noqa: S311 - which twins are updated is no secret
-    disk_mb = sum(file.stat().st_size for file in _data(devnet.layout).rglob("*")) / 1e6
+    files = [file for store in _STORES for file in (_data(devnet.layout) / store).glob("*")]
+    disk_mb = sum(file.stat().st_size for file in files) / 1e6
     started = time.perf_counter()
     async with ledger.running(devnet) as nodes:
         start_seconds = time.perf_counter() - started
@@ -116,7 +118,8 @@ def _wait_for_compactions() -> None:
 
 def _bodies(layout: Layout, twins: int) -> Iterator[bytes]:
     """Yields blocks that create the twins, each with the property that the workload replaces."""
-    authors = [layout.identity()]
+    admin = layout.identity()
+    authors = [Signer(IdentityName(admin.name), admin.key)]
     operations = (
         create_twin(ledger.twin_name(number, twins), set={"value": os.urandom(VALUE_BYTES)})
         for number in range(twins)
@@ -125,8 +128,10 @@ def _bodies(layout: Layout, twins: int) -> Iterator[bytes]:
     while block := list(itertools.islice(groups, _TRANSACTIONS_IN_BLOCK)):
         now_us = time.time_ns() // 1000
         expiry_us = now_us + _LIFETIME_US
-        signed = [sign_transaction(layout.chain_id, authors, each, expiry_us) for each in block]
-        yield encode_body(now_us, [each.raw for each in signed])
+        signed = [
+            sign(layout.chain_id, authors, each, expiry_us, os.urandom(SALT_SIZE)) for each in block
+        ]
+        yield encode_body(now_us, signed)
 
 
 def copy_of(cached: Layout, folder: Path) -> Layout:

@@ -33,7 +33,7 @@ class Size:
         start_seconds: From starting the three programs until all follow a leader.
         resident_mb: The resident memory of the largest node after the run.
         own_mb: The same without mapped files, which the kernel can drop at any time.
-        disk_mb: The size of a data folder before the run.
+        disk_mb: The size of a log and a chain before the run.
         figures: The run: a stream of updates to random twins.
     """
 

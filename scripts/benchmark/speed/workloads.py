@@ -9,7 +9,7 @@ from typing import Final
 from scripts.benchmark.load import KEYS, PATIENCE_SECONDS, VALUE_BYTES, Driver, Run, Workload, calls
 from scripts.benchmark.systems import ledger
 from scripts.benchmark.systems.ledger import Consortium, twin_name
-from twinledger.client import Ledger, proofs
+from twinledger.client import Ledger, SignedTransaction, proofs
 from twinledger.v1 import twin_service_pb2
 
 WATCHERS: Final = 20
@@ -37,6 +37,13 @@ def _streamed(*, twins: int = KEYS, each: int = 1) -> Callable[[Consortium], Wor
     return lambda nodes: ledger.streamed(
         nodes.client, ledger.updates(nodes.client, twins=twins, each=each)
     )
+
+
+def _groups(nodes: Consortium) -> Workload:
+    def supply(count: int) -> list[SignedTransaction]:
+        return nodes.client.sign_many([ledger.update(twin_name(each)) for each in range(count)])
+
+    return ledger.streamed(nodes.client, supply)
 
 
 def _update(client: Ledger, number: int) -> Awaitable[object]:
@@ -101,6 +108,7 @@ def _watched(nodes: Consortium) -> Workload:
 
 KINDS: Final = {
     "stream": Kind("singly signed updates through one stream", _streamed()),
+    "groups": Kind("the same, signed in groups", _groups, (256, 1024)),
     "sdk": Kind("`twins.update` calls, signed while the clock runs", _sdk, (1, 256)),
     "submit": Kind("bare `Submit` calls", lambda nodes: ledger.submitted(nodes.client), (1, 256)),
     "fifty": Kind("updates in transactions of 50", _streamed(each=_FIFTY), (40,), _FIFTY),
