@@ -451,10 +451,11 @@ class ConnectionWatch:
                     # Look this up first: nothing is known of a connection once it is closed.
                     certificates = await loop.run_in_executor(thread, self._certificates, again)
                     self._bar(again, certificates)
-                await loop.run_in_executor(thread, self._keep_out)
-                await loop.run_in_executor(thread, _end_all, again | self._left_of_barred(current))
-                for port in self.ports:
-                    ended = self._surplus(port, current)
+                if again or self._kept_out or self._filter_failed:
+                    await loop.run_in_executor(thread, self._keep_out)
+                ended = again | self._left_of_barred(current)
+                ended.update(each for port in self.ports for each in self._surplus(port, current))
+                if ended:
                     await loop.run_in_executor(thread, _end_all, ended)
 
     def _certificates(self, flooding: Iterable[Connection]) -> Mapping[str, bytes]:
