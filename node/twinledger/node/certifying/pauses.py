@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-PAUSE_S: Final = 0.1
+PAUSE_S: Final = 0.2
 HURRY_S: Final = 1.0
 """How long there are no pauses after somebody has waited for a certificate."""
 

@@ -6,6 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
+from itertools import zip_longest
 
 from twinledger.consensus import Entry
 from twinledger.execution.results import Execution, Parent
@@ -47,16 +48,20 @@ class Applier:
         """Executes pages for ever; awaits `executed` with each block after it is stored."""
         loop = asyncio.get_running_loop()
         while True:
-            for entry in await pages.get():
+            page = await pages.get()
+            for entry, following in zip_longest(page, page[1:]):
                 execution = await loop.run_in_executor(
-                    self.thread, when_files_open, self._apply, entry
+                    self.thread, when_files_open, self._apply, entry, following
                 )
                 self.preparation.forget(execution.transactions)
                 await executed(execution)
 
-    def _apply(self, entry: Entry) -> Execution:
-        block = self.blocks.pop(entry)
-        prepared = self.preparation.collect(block.within(limits_of(self.chain.parent_state)))
+    def _apply(self, entry: Entry, following: Entry | None = None) -> Execution:
+        """Executes and stores a block, while other threads check the signatures of the next."""
+        block, limits = self.blocks.pop(entry), limits_of(self.chain.parent_state)
+        prepared = self.preparation.collect(block.within(limits))
+        if following is not None:
+            self.preparation.start(self.blocks.get(following).within(limits))
         began_s = time.thread_time()
         execution = step(
             self.parent,

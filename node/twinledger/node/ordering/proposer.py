@@ -125,7 +125,7 @@ class Proposer:
             self.pool.follow(self.replica.leadership)
         if self.replica.leads:
             self._propose()
-        else:
+        elif self.pool:
             self._waiting.set()
 
     async def run(self) -> None:

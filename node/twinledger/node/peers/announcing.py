@@ -14,7 +14,7 @@ from typing import Final
 
 from twinledger.consensus import Append, Message
 
-HOLD_S: Final = 0.01
+HOLD_S: Final = 0.02
 """The longest that an announcement is held."""
 _BUSY_S: Final = 2 * HOLD_S
 """If the previous announcement is older than this, no block is expected soon."""

@@ -92,6 +92,11 @@ _FAULTS: Final = frozenset({Code.MALFORMED, Code.TOO_LARGE, Code.PEER_MISMATCH})
 _MAX_INLINE_BYTES: Final = 64 << 10
 """A message up to this size is decoded faster than it is handed to a thread."""
 
+_PREPARED_AHEAD: Final = 8
+"""Blocks further ahead of execution are left to the applier. A node that catches up receives them
+faster than it executes them, and would evict what it has prepared before it is needed.
+"""
+
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
@@ -438,7 +443,8 @@ class PeerService:
         if isinstance(message, Append):
             undecided = self.replica.undecided(message)
             size = sum(entry.size for entry in undecided)
-            await self._run(size, self._prepare, undecided, self.resources.limits())
+            if undecided:
+                await self._run(size, self._prepare, undecided, self.resources.limits())
         if isinstance(message, _CHEAP) or self._may_handle_now(sender, message):
             self.replica.step(message)
 
@@ -460,9 +466,11 @@ class PeerService:
         return False
 
     def _prepare(self, undecided: Sequence[Entry], limits: Limits) -> None:
-        """Starts checking the signatures of blocks that will be executed soon."""
+        """Decodes blocks, and starts checking the signatures of those to be executed soon."""
         for entry in undecided:
-            self.submission.preparation.start(self.replica.blocks.get(entry).within(limits))
+            block = self.replica.blocks.get(entry)
+            if entry.index <= self.submission.feed.height + _PREPARED_AHEAD:
+                self.submission.preparation.start(block.within(limits))
 
 
 def _cost_s(request: pb.ExchangeRequest) -> float:

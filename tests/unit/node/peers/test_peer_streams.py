@@ -14,11 +14,24 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.node.callbacks import peer_callbacks
 from tests.unit.node.calls.test_shares import Clock
 from tests.unit.node.reading import new_readers
-from twinledger.consensus import HeartbeatResponse, Message, NodeId, ReadRequest, Term, TimeoutNow
+from twinledger.consensus import (
+    EntryKind,
+    HeartbeatResponse,
+    Index,
+    Message,
+    NodeId,
+    ReadRequest,
+    Term,
+    TimeoutNow,
+    make_entry,
+)
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.node.calls.shares import BURST_S, SHARE, Shares
+from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import Transport
@@ -480,3 +493,18 @@ def test_the_log_position_in_a_call_is_not_checked_against_newer_stream_messages
         assert refused.value.code is Code.PEER_REGRESSED
 
     asyncio.run(story())
+
+
+def test_a_node_that_catches_up_prepares_only_the_blocks_that_it_will_soon_execute():
+    started = list[tuple[bytes, ...]]()
+    preparation = SimpleNamespace(start=started.append)
+    submission: Any = SimpleNamespace(feed=SimpleNamespace(height=10), preparation=preparation)
+    peers = replace(
+        service(SimpleNamespace(blocks=DecodedBlocks()), Memory()), submission=submission
+    )
+    entries = [
+        make_entry(bytes(32), Index(n), Term(1), EntryKind.BLOCK, encode_body(1, [b"%d" % n]))
+        for n in (11, 12, 100)
+    ]
+    peers._prepare(entries, Limits())
+    assert started == [(b"11",), (b"12",)]
