@@ -9,6 +9,10 @@ Each transaction uses a part of the pool: its share of the count, the bytes or t
 is largest. An author with many transactions must leave room for others, and authors take turns to
 be ordered. Authors with a transaction that the leader refused wait in a separate queue, so that
 they do not delay the others.
+
+A caller reserves room for its transactions as soon as they are read, on its own account, because
+their authors are not known yet. So an overloaded node refuses without parsing, and what waits for
+its signature check is bounded and shared like what waits for a block.
 """
 
 import heapq
@@ -32,6 +36,8 @@ _NEXT_S: Final = 0.5
 """How long a node that got POOL_FULL keeps its position in line while it retries."""
 _WHOLE: Final = 1 << 40
 """The size of the whole pool. Parts are integers, so that no rounding errors accumulate."""
+_CROWDED: Final = _WHOLE >> 3
+"""The use at which an identity may have half of all that it can get."""
 _TURN: Final = _WHOLE >> 10
 """The part that one party may have ordered per turn: a few small transactions."""
 
@@ -71,6 +77,8 @@ class Pool:
     """The parts in use: per party, per identity, and for each of these per forwarding node. The
     total is under the key ().
     """
+    _latest_parts: dict[Account, int] = field(default_factory=dict)
+    """For accounts that use a part, the part that their latest transaction needed."""
     _by_expiry: list[tuple[int, TransactionId]] = field(default_factory=list)
     """A heap. Settled transactions stay in it until they make up half of it."""
     _unhanded: Turns[TransactionId] = field(default_factory=lambda: Turns(_TURN))
@@ -98,6 +106,42 @@ class Pool:
         """The transaction that has waited longest; None if the pool is empty."""
         return next(iter(self._pending.values()), None)
 
+    def reserve(self, account: Account, raws: Iterable[bytes]) -> list[int]:
+        """Reserves room for as many leading transactions as fit, and returns their parts.
+
+        Their work is not known before they are parsed. In a crowded pool each is taken to need as
+        much as the account's latest, or costly ones would be parsed only to be refused.
+        """
+        is_crowded = self._used.get((), 0) >= _CROWDED
+        least = self._latest_parts.get(account, 0) if is_crowded else 0
+        parts, total = list[int](), 0
+        if self._is_next(account):
+            for raw in raws:
+                part = max(least, self._part(len(raw), 0))
+                if not self._has_room(account, part, total):
+                    break
+                parts.append(part)
+                total += part
+        if total:
+            self._leave_line(account)
+            self._use(account, total)
+        return parts
+
+    def release(self, account: Account, reserved: int) -> None:
+        """Frees room that `reserve` gave to an account."""
+        if reserved:
+            self._use(account, -reserved)
+
+    def refuse(self, account: Account) -> LedgerError:
+        """Returns POOL_FULL with a retry delay, and puts a node that has nothing here in line."""
+        if _of_node(account) not in self._used:
+            self._next.setdefault(account.party, {})[account.through] = self.now_s() + _NEXT_S
+        detail = (
+            f"{len(self._pending)} transactions of {self.total_bytes} bytes wait here, and"
+            f" {account.member} may add none now"
+        )
+        return LedgerError(Code.POOL_FULL, detail, retry_after_us=RETRY_AFTER_FULL_US)
+
     def add(
         self,
         transaction_id: TransactionId,
@@ -105,8 +149,12 @@ class Pool:
         expires_at_us: int,
         work: int,
         account: Account,
+        reserved: int = 0,
     ) -> None:
         """Adds a transaction; does nothing if it is already pending.
+
+        `reserved` is the part that this account had reserved for it and has just released. A
+        transaction that needs no more is added however the pool has filled since.
 
         Raises:
             LedgerError: POOL_FULL, with a retry delay.
@@ -114,24 +162,20 @@ class Pool:
         if transaction_id in self._pending:
             return
         part = self._part(len(raw), work)
-        if not self._is_next(account) or not self._has_room(account, part):
-            if _of_node(account) not in self._used:
-                self._next.setdefault(account.party, {})[account.through] = self.now_s() + _NEXT_S
-            raise LedgerError(
-                Code.POOL_FULL,
-                f"{len(self._pending)} transactions of {self.total_bytes} bytes wait here, and"
-                f" {account.member} may add none now",
-                retry_after_us=RETRY_AFTER_FULL_US,
-            )
-        if account.party in self._next:
-            self._next[account.party].pop(account.through, None)
+        if part > reserved:
+            if not self._is_next(account) or not self._has_room(account, part):
+                if account in self._used:
+                    self._latest_parts[account] = part
+                raise self.refuse(account)
+            self._leave_line(account)
+        self._latest_parts[account] = part
         now_s, backlog_s = self.now_s(), _ORDERED_S * self._used.get((), 0) / _WHOLE
         number = next(self._numbers)
         pending = Pending(
             transaction_id, raw, expires_at_us, work, account, part, now_s, backlog_s, None, number
         )
         self._pending[transaction_id] = pending
-        self._use(pending, part)
+        self._count(pending, 1)
         (self._refused if account in self._refused else self._unhanded).add(account, transaction_id)
         heapq.heappush(self._by_expiry, (expires_at_us, transaction_id))
 
@@ -140,7 +184,7 @@ class Pool:
         pending = self._pending.pop(transaction_id, None)
         if pending is None:
             return
-        self._use(pending, -pending.part)
+        self._count(pending, -1)
         self._unhanded.remove(pending.account, transaction_id)
         self._refused.remove(pending.account, transaction_id)
         if len(self._by_expiry) > 2 * len(self._pending):
@@ -279,8 +323,12 @@ class Pool:
         del self._next[account.party]
         return True
 
-    def _has_room(self, account: Account, part: int) -> bool:
-        """Returns whether there is room for one more transaction of an identity.
+    def _leave_line(self, account: Account) -> None:
+        if account.party in self._next:
+            self._next[account.party].pop(account.through, None)
+
+    def _has_room(self, account: Account, part: int, before: int = 0) -> bool:
+        """Returns whether an identity has room for one more transaction, after `before` more.
 
         A party may use as much as it leaves free, an identity as much as it leaves to its party,
         and through one node as much as it leaves to itself. So there is always room for a party
@@ -288,22 +336,27 @@ class Pool:
         length thresholds", 1998).
         """
         used = self._used.get
-        free, of_party = _WHOLE - used((), 0), used(account.party, 0)
+        free, of_party = _WHOLE - used((), 0) - before, used(account.party, 0) + before
         if not of_party:
             return free >= _WHOLE // self.max_transactions
         left_to_party = free - of_party - 2 * part
-        left_to_identity = left_to_party - used(account[:2], 0) - part
-        return used(account, 0) + part <= left_to_identity
+        left_to_identity = left_to_party - used(account[:2], 0) - before - part
+        return used(account, 0) + before + part <= left_to_identity
 
-    def _use(self, pending: Pending, part: int) -> None:
-        account, used = pending.account, self._used
+    def _count(self, pending: Pending, sign: int) -> None:
+        self._use(pending.account, sign * pending.part)
+        self.total_bytes += sign * len(pending.raw)
+        self.total_work += sign * pending.work
+
+    def _use(self, account: Account, part: int) -> None:
+        used = self._used
         for user in ((), account.party, _of_node(account), account[:2], account):
             if total := used.get(user, 0) + part:
                 used[user] = total
             else:
                 del used[user]
-        self.total_bytes += len(pending.raw) if part > 0 else -len(pending.raw)
-        self.total_work += pending.work if part > 0 else -pending.work
+        if not total:
+            self._latest_parts.pop(account, None)
 
 
 def _of_node(account: Account) -> Hashable:

@@ -29,6 +29,7 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.burst import Burst
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.pool import WORK_MAX, Pending, Pool
@@ -101,6 +102,8 @@ class Proposer:
     recheck_refused: Callable[[Sequence[Pending]], Awaitable[None]]
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
+    burst: Burst = field(init=False)
+    """While it lasts, nothing is proposed or forwarded."""
     _forward_part: int = 1
     """The divisor by which the size limit of the next call is reduced."""
     _again_s: float = 0.0
@@ -117,12 +120,17 @@ class Proposer:
     _in_flight: list[_Proposed] = field(default_factory=list)
     _travel_timer: asyncio.TimerHandle | None = None
 
+    def __post_init__(self) -> None:
+        self.burst = Burst(self.wake)
+
     def wake(self) -> None:
         """Called when a transaction arrived, a block was executed, or the leadership changed."""
         if self.pool.leadership != self.replica.leadership:
             for call in self._calls:
                 call.cancel()
             self.pool.follow(self.replica.leadership)
+        if self.burst:
+            return
         if self.replica.leads:
             self._propose()
         elif self.pool:
@@ -206,6 +214,8 @@ class Proposer:
 
     def _may_call(self) -> bool:
         """Returns whether another call to the leader may begin now."""
+        if self.burst:
+            return False
         return not self._calls or (
             self.pool.now_s() >= self._next_call_s
             and len(self._calls) < _CALLS // self._forward_part

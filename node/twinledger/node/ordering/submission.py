@@ -10,7 +10,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import groupby, repeat
 from operator import attrgetter
 from typing import Final, NamedTuple, cast
 
@@ -73,6 +73,8 @@ class Waiting:
 Outcome = Settled | Expired | LedgerError
 SubmissionStatus = Settled | Expired | Waiting
 _WAITING: Final = Waiting()
+_Reserved = tuple[Account | None, int]
+"""The caller that reserved room for a transaction, and the part that it reserved."""
 
 
 class _NextBlock(NamedTuple):
@@ -109,22 +111,31 @@ class Submission:
         return self.preparation.awaited(self.preparation.start(raws, caller))
 
     async def submit(
-        self, raws: Sequence[bytes], caller: Account
+        self, raws: Sequence[bytes], caller: Account, reserved: Sequence[int] = ()
     ) -> list[tuple[TransactionId, SubmissionStatus | Location | LedgerError]]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
         To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
-        yields to the event loop. Bytes that do not parse get an empty id.
+        yields to the event loop. Bytes that do not parse get an empty id. `reserved` holds the
+        parts of the pool that the caller has reserved for them, if any; they are released.
         """
-        prepared = await self._prepared(raws, caller)
-        block = self._next_block()
-        statuses = [self._submit_one(each, block) for each in prepared]
+        try:
+            prepared = await self._prepared(raws, caller)
+        finally:
+            self.pool.release(caller, sum(reserved))
+        block, is_busy = self._next_block(), len(self.pool) > 0
+        statuses = [
+            self._submit_one(each, block, (caller, part))
+            for each, part in zip(prepared, reserved or repeat(0), strict=False)
+        ]
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             raw
             for raw, (_, status) in zip(raws, statuses, strict=True)
             if not isinstance(status, Waiting)
         )
+        if is_busy and len(statuses) == 1 and statuses[0][1] is _WAITING:
+            self.proposer.burst.arrived()
         self.proposer.wake()
         return statuses
 
@@ -250,19 +261,21 @@ class Submission:
         return [future.result()[position] for future, position in begun]
 
     def _submit_one(
-        self, prepared: Prepared, block: _NextBlock
+        self, prepared: Prepared, block: _NextBlock, reserved: _Reserved
     ) -> tuple[TransactionId, SubmissionStatus | Location | LedgerError]:
         try:
             transaction = _parsed(prepared)
             status = self.status(transaction.id)
             if status is None:
-                status = self._admit(transaction, block)
+                status = self._admit(transaction, block, reserved)
         except LedgerError as error:
             transaction_id = prepared.transaction.id if prepared.transaction else TransactionId(b"")
             return transaction_id, error.with_traceback(None)
         return transaction.id, status
 
-    def _admit(self, transaction: Transaction, block: _NextBlock) -> Waiting | Expired:
+    def _admit(
+        self, transaction: Transaction, block: _NextBlock, reserved: _Reserved
+    ) -> Waiting | Expired:
         """Admits a transaction that is in no block, unless it has expired by block time.
 
         A client that sent it to another node earlier can be sure of its expiry only by block time.
@@ -274,7 +287,7 @@ class Submission:
         refusal = self.refusing()
         if refusal is not None:
             raise refusal
-        self._add(transaction, self._check(transaction, block))
+        self._add(transaction, self._check(transaction, block), None, reserved)
         return _WAITING
 
     def _next_block(self) -> _NextBlock:
@@ -290,16 +303,27 @@ class Submission:
         return check_signers(transaction, self.chain.newest, latest)[0]
 
     def _add(
-        self, transaction: Transaction, author: IdentityRecord, follower: NodeId | None = None
+        self,
+        transaction: Transaction,
+        author: IdentityRecord,
+        follower: NodeId | None,
+        reserved: _Reserved = (None, 0),
     ) -> None:
         """Adds a transaction to the pool, on the account of its first author.
 
         An identity has separate room per forwarding node. Otherwise filling one node would keep the
         leader from accepting what the others forward, and they would blame the leader.
         """
-        party = author.member, author.role is Role.ADMIN
-        account, work = Account(party, author.identity, follower), transaction.work
-        self.pool.add(transaction.id, transaction.raw, transaction.expires_at_us, work, account)
+        account = Account((author.member, author.role is Role.ADMIN), author.identity, follower)
+        caller, part = reserved
+        self.pool.add(
+            transaction.id,
+            transaction.raw,
+            transaction.expires_at_us,
+            transaction.work,
+            account,
+            part if caller == account else 0,
+        )
 
     def _give_up(self, pending: Pending, why: str) -> None:
         """Drops a pending transaction with an unknown outcome: other nodes may still order it."""

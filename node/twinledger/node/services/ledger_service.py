@@ -58,7 +58,8 @@ class LedgerService:
     async def submit(self, request: pb.SubmitRequest, caller: Caller) -> pb.SubmitResponse:
         """Submits one transaction. The call itself has been counted against the rate limit."""
         async with self._outcomes(caller) as outcomes:
-            await outcomes.submit(self.submission, [request.transaction], 0, request.wait_for)
+            outcomes.offer([request.transaction], 0, request.wait_for)
+            await outcomes.admit()
             _, transaction_id, outcome = await outcomes.next()
         if isinstance(outcome, LedgerError):
             raise outcome
@@ -73,7 +74,8 @@ class LedgerService:
         count = len(request.transactions)
         results: list[pb.SubmitResult] = [pb.SubmitResult()] * count
         async with self._outcomes(caller) as outcomes:
-            await self._submit(outcomes, request, 0, caller)
+            _offer(outcomes, request, 0, caller)
+            await outcomes.admit()
             async for _ in in_pieces(range(count)):
                 sequence, transaction_id, outcome = await outcomes.next()
                 results[sequence] = self._result(caller, sequence, transaction_id, outcome)
@@ -86,21 +88,25 @@ class LedgerService:
         """Submits a stream of transactions, and yields their results as they become known."""
         async with self._outcomes(caller) as outcomes:
             reader = asyncio.create_task(self._read_stream(requests, outcomes, caller))
+            admitter = asyncio.create_task(outcomes.admit_always())
             reader.add_done_callback(outcomes.wake)
+            admitter.add_done_callback(outcomes.wake)
             try:
-                while (results := await outcomes.batch(reader)) is not None:
+                while (results := await outcomes.batch(reader, admitter)) is not None:
                     yield pb.SubmitStreamResponse(
                         results=[self._result(caller, *r) for r in results]
                     )
-                await reader
+                await (admitter if admitter.done() else reader)
             finally:
-                reader.cancel()
+                for task in (reader, admitter):
+                    if not task.cancel() and not task.cancelled():
+                        task.exception()  # if both failed, one error is enough
 
     def _outcomes(self, caller: Caller) -> Outcomes:
         """Returns a collector of outcomes. It reads stored ones in the caller's turn."""
         run, sender = self.readers.run, caller.sender
         return Outcomes(
-            self.feed,
+            self.submission,
             lambda locations: run(sender, settled, self.chain, locations),
             Account(sender.party, sender.caller),
         )
@@ -112,22 +118,8 @@ class LedgerService:
         async for request in requests:
             _check_batch(request.transactions)
             await outcomes.room(MAX_STREAM_WAITING)
-            await self._submit(outcomes, request, sequence, caller)
+            _offer(outcomes, request, sequence, caller)
             sequence += len(request.transactions)
-
-    async def _submit(
-        self,
-        outcomes: Outcomes,
-        request: pb.SubmitBatchRequest | pb.SubmitStreamRequest,
-        first: int,
-        caller: Caller,
-    ) -> None:
-        """Submits as many as the rate limit allows, and refuses the rest with a retry delay."""
-        passed = caller.take(len(request.transactions))
-        taken, refused = request.transactions[:passed], request.transactions[passed:]
-        await outcomes.submit(self.submission, taken, first, request.wait_for)
-        if refused:
-            outcomes.refuse(first + passed, len(refused), caller.refusal())
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
@@ -257,6 +249,20 @@ class LedgerService:
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
         return status_message(transaction_id, status, self.feed.certified_height, caller.record)
+
+
+def _offer(
+    outcomes: Outcomes,
+    request: pb.SubmitBatchRequest | pb.SubmitStreamRequest,
+    first: int,
+    caller: Caller,
+) -> None:
+    """Offers as many as the rate limit allows, and refuses the rest with a retry delay."""
+    count = len(request.transactions)
+    passed = caller.take(count)
+    outcomes.offer(request.transactions[:passed], first, request.wait_for)
+    if passed < count:
+        outcomes.refuse(first + passed, count - passed, caller.refusal())
 
 
 def _check_batch(transactions: Sequence[bytes]) -> None:

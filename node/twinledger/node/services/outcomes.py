@@ -2,15 +2,20 @@
 
 A call may carry one transaction or an endless stream. Both are handled alike: each transaction has
 a sequence number and an outcome, and outcomes are delivered in the order they become known.
+
+A stream is read as fast as it arrives: each transaction either gets room in the pool and is queued
+for admission, or is refused unparsed. So an overload does not pile up in the client's connection,
+and whatever has queued meanwhile is admitted as one batch.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Self
+from itertools import islice
+from typing import Final, Self
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.submission import (
     Outcome,
     Settled,
@@ -28,14 +33,25 @@ Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]
 Result = tuple[int, TransactionId, SubmissionStatus | LedgerError]
 """A sequence number, the transaction's id (empty if the bytes did not parse), and its status."""
 
+_Offered = tuple[int, bytes, int, int]
+"""A sequence number, the transaction, the stage to wait for, and its reserved part of the pool."""
+
+_AHEAD: Final = 1000
+_AHEAD_BYTES: Final = 1 << 20
+"""The most of one call that is prepared at a time: more would crowd others out of the cache."""
+
 
 class Outcomes:
     """Collects the outcomes of one call's transactions; forgets them when the call ends."""
 
-    def __init__(self, feed: Feed[Outcome], settle: Settle, caller: Account) -> None:
-        self._feed = feed
+    def __init__(self, submission: Submission, settle: Settle, caller: Account) -> None:
+        self._submission = submission
+        self._feed = submission.feed
         self._settle = settle
         self._caller = caller
+        self._offered = deque[_Offered]()
+        self._unadmitted = 0
+        """The number of transactions that are queued or being admitted."""
         self._subscribed: dict[int, tuple[TransactionId, Callable[[Outcome], None]]] = {}
         self._certifying: dict[int, tuple[int, Callable[[], None]]] = {}
         self._results: list[Result] = []
@@ -45,48 +61,83 @@ class Outcomes:
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        self._submission.pool.release(self._caller, sum(part for *_, part in self._offered))
+        self._offered.clear()
         for transaction_id, notify in self._subscribed.values():
             self._feed.unsubscribe(transaction_id, notify)
         for height, certified in self._certifying.values():
             self._feed.forget_certified(height, certified)
 
-    async def submit(
-        self, submission: Submission, raws: Sequence[bytes], first: int, wait_for: int
-    ) -> None:
-        """Submits transactions whose sequence numbers begin at `first`."""
-        if len(raws) <= PIECE:
-            await self._submit_some(submission, raws, first, wait_for)
-            return
-        with submission.preparing(raws, self._caller):
-            for begin in range(0, len(raws), PIECE):
-                piece = raws[begin : begin + PIECE]
-                await self._submit_some(submission, piece, first + begin, wait_for)
-                await asyncio.sleep(0)
+    def offer(self, raws: Sequence[bytes], first: int, wait_for: int) -> None:
+        """Queues for `admit` the transactions that get room in the pool, and refuses the rest.
 
-    async def _submit_some(
-        self, submission: Submission, raws: Sequence[bytes], first: int, wait_for: int
-    ) -> None:
-        in_blocks = list[tuple[int, TransactionId, Location]]()
-        statuses = await submission.submit(raws, self._caller)
-        for sequence, (transaction_id, status) in enumerate(statuses, first):
+        Their sequence numbers begin at `first`.
+        """
+        pool = self._submission.pool
+        parts = pool.reserve(self._caller, raws)
+        self._offered += [(first + n, raws[n], wait_for, part) for n, part in enumerate(parts)]
+        self._unadmitted += len(parts)
+        if len(parts) < len(raws):
+            self.refuse(first + len(parts), len(raws) - len(parts), pool.refuse(self._caller))
+        self._changed.set()
+
+    async def admit(self) -> None:
+        """Submits the queued transactions, until none is left."""
+        while self._offered:
+            raws = self._ahead()
+            if len(raws) == len(self._offered) <= PIECE:
+                await self._admit_piece(len(raws))
+                continue
+            with self._submission.preparing(raws, self._caller):
+                for begin in range(0, len(raws), PIECE):
+                    await self._admit_piece(min(PIECE, len(raws) - begin))
+                    await asyncio.sleep(0)
+
+    async def admit_always(self) -> None:
+        """Submits transactions as they are offered, until it is cancelled."""
+        while True:
+            await self.admit()
+            self._changed.clear()
+            await self._changed.wait()
+
+    def _ahead(self) -> list[bytes]:
+        """Returns the queued transactions to prepare next: at least one."""
+        raws, size = list[bytes](), 0
+        for _, raw, _, _ in islice(self._offered, _AHEAD):
+            size += len(raw)
+            if raws and size > _AHEAD_BYTES:
+                break
+            raws.append(raw)
+        return raws
+
+    async def _admit_piece(self, count: int) -> None:
+        piece = [self._offered.popleft() for _ in range(count)]
+        sequences, raws, stages, parts = zip(*piece, strict=True)
+        statuses = await self._submission.submit(raws, self._caller, parts)
+        in_blocks = list[tuple[int, TransactionId, int, Location]]()
+        for sequence, wait_for, (transaction_id, status) in zip(
+            sequences, stages, statuses, strict=True
+        ):
             if isinstance(status, Location):
-                in_blocks.append((sequence, transaction_id, status))
+                in_blocks.append((sequence, transaction_id, wait_for, status))
             elif isinstance(status, Waiting) and wait_for != pb.WAIT_FOR_NONE:
                 self._subscribe(sequence, transaction_id, wait_for)
             else:
                 self._deliver((sequence, transaction_id, status), wait_for)
         if in_blocks:
             try:
-                outcomes = await self._settle([location for _, _, location in in_blocks])
+                outcomes = await self._settle([location for *_, location in in_blocks])
             except LedgerError as error:
                 # They are in a block, so this must not look like their refusal.
                 raise LedgerError(
                     Code.OUTCOME_UNKNOWN, error.summary, error.retry_after_us
                 ) from error
-            for (sequence, transaction_id, _), settled in zip(in_blocks, outcomes, strict=True):
+            for (sequence, transaction_id, wait_for, _), settled in zip(
+                in_blocks, outcomes, strict=True
+            ):
                 self._deliver((sequence, transaction_id, settled), wait_for)
-        if self._results:
-            self._changed.set()
+        self._unadmitted -= count
+        self._changed.set()
 
     def refuse(self, first: int, count: int, error: LedgerError) -> None:
         """Records that transactions were refused without being parsed."""
@@ -101,13 +152,16 @@ class Outcomes:
             await self._changed.wait()
         return self._results.pop(0)
 
-    async def batch(self, reader: "asyncio.Task[None]") -> list[Result] | None:
+    async def batch(
+        self, reader: "asyncio.Task[None]", admitter: "asyncio.Task[None]"
+    ) -> list[Result] | None:
         """Returns between one and PIECE outcomes, or None when there will be no more.
 
-        More can come while `reader` runs or a transaction is pending.
+        More can come while `reader` runs or a transaction is pending, unless a task has failed.
         """
         while not self._results:
-            if reader.done() and (not self._waiting or reader.exception()):
+            is_read = reader.done() and not self._unadmitted
+            if admitter.done() or (is_read and (not self._waiting or reader.exception())):
                 return None
             self._changed.clear()
             await self._changed.wait()
@@ -122,12 +176,12 @@ class Outcomes:
             await self._changed.wait()
 
     def wake(self, _: object) -> None:
-        """Wakes the waiters, because the task that reads transactions has ended."""
+        """Wakes the waiters, because a task that reads or admits transactions has ended."""
         self._changed.set()
 
     @property
     def _waiting(self) -> int:
-        return len(self._subscribed) + len(self._certifying)
+        return self._unadmitted + len(self._subscribed) + len(self._certifying)
 
     def _deliver(self, result: Result, wait_for: int) -> None:
         """Delivers an outcome, after its certification if the caller asked for that."""

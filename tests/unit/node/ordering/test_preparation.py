@@ -17,6 +17,7 @@ from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
 from twinledger.node.ordering import preparation
+from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.preparation import (
     CHUNK,
     MAX_INLINE,
@@ -144,12 +145,14 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     left, shared, ordered = raws(5 * CHUNK), raws(CHUNK, size=30), raws(CHUNK, size=40)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
-    unused: dict[str, Any] = dict.fromkeys(("chain", "pool", "feed", "proposer", "refusing"))
+    unused: dict[str, Any] = dict.fromkeys(("chain", "feed", "proposer", "refusing"))
+    unused["pool"] = pool = Pool(20_000, 64 << 20)
     submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)
 
     async def submit(wanted: list[bytes]) -> None:
-        async with Outcomes(cast("Any", None), cast("Any", None), CALLER) as outcomes:
-            await outcomes.submit(submission, wanted, 0, 0)
+        async with Outcomes(submission, cast("Any", None), CALLER) as outcomes:
+            outcomes.offer(wanted, 0, 0)
+            await outcomes.admit()
 
     async def leave() -> None:
         leaving = asyncio.create_task(submit([*shared, *left, *ordered]))
@@ -170,6 +173,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     asyncio.run(leave())
     assert sorted(prepared_now) == sorted([*shared, *ordered])
     assert set(preparing._kept) == {*shared, *ordered}
+    assert not pool._used, "nor is any room left reserved"
 
 
 def test_the_event_loop_waits_for_no_thread_when_others_evict_the_entries_it_needs(

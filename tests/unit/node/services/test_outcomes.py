@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, cast
 
@@ -18,11 +17,22 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Submission, settled
 from twinledger.node.ordering.turns import PIECE, Account
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
+
+
+class InBlocks:
+    """Knows that everything stands in a block."""
+
+    def __init__(self) -> None:
+        self.feed, self.pool = Feed[Any](0), Pool(100, 1 << 20)
+
+    async def submit(self, raws: Sequence[bytes], *_: object) -> Any:
+        return [(TransactionId(raw), Location(1, 0)) for raw in raws]
 
 
 async def nothing(_: Sequence[Location]) -> Sequence[Any]:
@@ -31,35 +41,31 @@ async def nothing(_: Sequence[Location]) -> Sequence[Any]:
 
 @looped
 async def test_thousands_of_outcomes_leave_in_many_messages() -> None:
-    async with Outcomes(Feed[Any](0), nothing, Account("a", "a/device")) as outcomes:
+    async with Outcomes(
+        cast("Submission", InBlocks()), nothing, Account("a", "a/device")
+    ) as outcomes:
         outcomes.refuse(0, 2 * PIECE + 1, LedgerError(Code.RATE_LIMITED))
         reader = asyncio.create_task(asyncio.sleep(0))
         reader.add_done_callback(outcomes.wake)
+        admitter = asyncio.create_task(outcomes.admit_always())
         sizes, got = list[int](), list[int]()
-        while (batch := await outcomes.batch(reader)) is not None:
+        while (batch := await outcomes.batch(reader, admitter)) is not None:
             sizes.append(len(batch))
             got += [sequence for sequence, _, _ in batch]
+        admitter.cancel()
     assert sizes == [PIECE, PIECE, 1]
     assert got == list(range(2 * PIECE + 1))
 
 
 @looped
 async def test_a_block_that_cannot_be_read_now_does_not_refuse_what_it_holds() -> None:
-    class Submitted:
-        """Knows that everything stands in a block."""
-
-        def preparing(self, *_: object) -> Any:
-            return nullcontext()
-
-        async def submit(self, raws: Sequence[bytes], _: Account) -> Any:
-            return [(TransactionId(raw), Location(1, 0)) for raw in raws]
-
     async def busy(_: Sequence[Location]) -> Sequence[Any]:
         raise LedgerError(Code.OVERLOADED)
 
-    async with Outcomes(Feed[Any](0), busy, Account("a", "a/device")) as outcomes:
+    async with Outcomes(cast("Submission", InBlocks()), busy, Account("a", "a/device")) as outcomes:
+        outcomes.offer([b"a"], 0, 0)
         with refused(Code.OUTCOME_UNKNOWN, "OVERLOADED"):
-            await outcomes.submit(cast("Submission", Submitted()), [b"a"], 0, 0)
+            await outcomes.admit()
 
 
 def test_the_receipts_of_a_block_are_read_once_for_all_its_transactions(
