@@ -14,15 +14,17 @@ QUIET_S: Final = 0.002
 """A burst ends after this time without an arrival."""
 WAITS_MAX: Final = 20
 """The most times that it is prolonged by that time."""
-ARRIVALS_MAX: Final = 100
-"""Beside this many transactions a block's fixed cost is small."""
 
 
 class Burst:
     """True while single transactions keep arriving. Used by the event loop only."""
 
-    def __init__(self, ended: Callable[[], None]) -> None:
-        """Calls `ended` at the end of each burst."""
+    def __init__(self, ended: Callable[[], None], is_executing: Callable[[], bool]) -> None:
+        """Calls `ended` at the end of each burst.
+
+        While a block is executed calls are accepted slowly, so a pause then does not end a burst.
+        """
+        self._is_executing = is_executing
         self._ended = ended
         self._arrivals = 0
 
@@ -36,10 +38,12 @@ class Burst:
             self._wait(0)
 
     def _wait(self, waits: int) -> None:
-        asyncio.get_running_loop().call_later(QUIET_S, self._look, self._arrivals, waits)
+        before = self._arrivals, self._is_executing()
+        asyncio.get_running_loop().call_later(QUIET_S, self._look, *before, waits)
 
-    def _look(self, arrivals_before: int, waits: int) -> None:
-        if arrivals_before < self._arrivals < ARRIVALS_MAX and waits < WAITS_MAX:
+    def _look(self, arrivals_before: int, was_executing: bool, waits: int) -> None:
+        goes_on = self._arrivals > arrivals_before or was_executing or self._is_executing()
+        if goes_on and waits < WAITS_MAX:
             self._wait(waits + 1)
         else:
             self._arrivals = 0

@@ -103,7 +103,7 @@ class Proposer:
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
     burst: Burst = field(init=False)
-    """While it lasts, nothing is proposed or forwarded."""
+    """While it lasts, nothing is forwarded and no small block is proposed."""
     _forward_part: int = 1
     """The divisor by which the size limit of the next call is reduced."""
     _again_s: float = 0.0
@@ -121,7 +121,7 @@ class Proposer:
     _travel_timer: asyncio.TimerHandle | None = None
 
     def __post_init__(self) -> None:
-        self.burst = Burst(self.wake)
+        self.burst = Burst(self.wake, lambda: self.replica.core.commit > self.feed.height)
 
     def wake(self) -> None:
         """Called when a transaction arrived, a block was executed, or the leadership changed."""
@@ -129,8 +129,6 @@ class Proposer:
             for call in self._calls:
                 call.cancel()
             self.pool.follow(self.replica.leadership)
-        if self.burst:
-            return
         if self.replica.leads:
             self._propose()
         elif self.pool:
@@ -186,11 +184,11 @@ class Proposer:
 
     def _has_gathered(self) -> bool:
         """Returns whether the waiting transactions should not wait for more to share a block."""
-        if not self._in_flight:
-            return True
         waiting = self.pool.total_work - sum(block.work for block in self._in_flight)
         if waiting >= min(_GATHERED_WORK, self.pace.work):
             return True
+        if self.burst or not self._in_flight:
+            return not self.burst
         newest = self._in_flight[-1]
         if newest.height <= self.replica.core.commit:
             return False  # it is being executed, which ends with a call of `wake`
