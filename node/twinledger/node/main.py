@@ -35,6 +35,10 @@ from twinledger.storage.folder.last_exit import LastExit
 _SWITCH_INTERVAL_S: Final = 0.0005
 """How soon a busy thread yields the interpreter to the event loop. Python's default is 5 ms."""
 
+_GC_THRESHOLDS: Final = 5_000, 2, 40
+"""The objects of most transactions are gone before a collection looks at them, and a young
+collection still takes only a few milliseconds."""
+
 _CALLS_END_S: Final = 5.0
 """Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""
 
@@ -166,7 +170,7 @@ def _freeze_garbage_collection() -> None:
     gc.unfreeze()
     gc.collect()
     gc.freeze()
-    gc.set_threshold(700)  # the command line raised it; small collections keep pauses short
+    gc.set_threshold(*_GC_THRESHOLDS)
 
 
 def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:

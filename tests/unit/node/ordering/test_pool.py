@@ -268,3 +268,41 @@ def test_a_leader_may_take_longer_for_transactions_in_a_fuller_pool():
     assert first is not None
     assert last is not None
     assert (first.backlog_s, round(last.backlog_s)) == (0, 4)
+
+
+def test_as_much_can_be_reserved_as_could_be_added_and_nothing_remains_of_it():
+    pool = pool_of(0)
+    parts = pool.reserve(DEVICE, [bytes(10)] * 1_000)
+    assert len(parts) == fill(pool_of(0), DEVICE, 0)
+    assert not pool.reserve(DEVICE, [bytes(10)])
+    pool.release(DEVICE, sum(parts))
+    assert pool._used == {}
+
+
+def test_reserved_room_is_kept_when_others_fill_the_pool_but_not_for_a_costlier_transaction():
+    pool = pool_of(0)
+    part, *_ = pool.reserve(DEVICE, [bytes(10)] * 1_000)
+    fill(pool, OTHER, 10_000)
+    pool.release(DEVICE, part)
+    with pytest.raises(LedgerError):
+        pool.add(identity(1), bytes(10), 1_000, 20_000, DEVICE, part)
+    pool.add(identity(1), bytes(10), 1_000, 20, DEVICE, part)
+
+
+def test_a_caller_of_costly_transactions_reserves_only_as_many_as_will_be_added():
+    pool = pool_of(0)
+    fill(pool, DEVICE, 0, work=50_000)
+    for number in taken(pool, most=3):
+        pool.remove(identity(number))
+    assert len(pool.reserve(DEVICE, [bytes(10)] * 100)) == 3
+    for number in taken(pool):
+        pool.remove(identity(number))
+    assert len(pool.reserve(DEVICE, [bytes(10)] * 100)) == 100
+
+
+def test_reserving_does_not_pass_a_node_that_is_in_line():
+    pool = Pool(max_transactions=1_000, max_bytes=1 << 20, now_s=lambda: 0.0)
+    add(pool, 0)
+    with pytest.raises(LedgerError):
+        add(pool, 1, OTHER._replace(through="other-node"), work=WORK_MAX // 2)
+    assert not pool.reserve(DEVICE, [bytes(10)])

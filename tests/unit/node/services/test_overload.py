@@ -1,0 +1,138 @@
+"""A node that is offered more than it can take refuses the rest unparsed, and stays fair."""
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator
+from contextlib import aclosing
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from scripts.benchmark.chain import ADMIN
+from tests.unit.client.looped import looped
+from tests.unit.ledger.refusals import refused
+from tests.unit.node.ordering.test_preparation import Waiting
+from tests.unit.node.ordering.test_submission import World, world
+from twinledger.execution.prepare import prepare
+from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.errors import Code
+from twinledger.node.calls.intake import CallSender
+from twinledger.node.ordering import preparation
+from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
+from twinledger.v1 import ledger_service_pb2 as pb
+
+SHARE = 25
+"""What one identity may have in the pool of 100 transactions."""
+
+
+def caller(identity: str = ADMIN.identity, party: object = ("utility", True)) -> Any:
+    sender = CallSender(identity, party, lambda: None)
+    return SimpleNamespace(sender=sender, record=None, take=lambda count: count)
+
+
+class Node:
+    """The ledger service of a node that executes nothing, and what it has parsed."""
+
+    def __init__(self, here: World, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.here, self.pool, self.parsed = here, here.node.pool, list[bytes]()
+        self.pool.max_bytes = 1 << 20
+        unused: dict[str, Any] = dict.fromkeys(("chain", "chain_id", "reads", "heads", "proving"))
+        readers = cast("Any", SimpleNamespace(run=None))
+        self.service = LedgerService(
+            submission=here.submission, feed=here.node.feed, readers=readers, **unused
+        )
+
+        def counting(raw: bytes, *rest: Any) -> Any:
+            self.parsed.append(raw)
+            return prepare(raw, *rest)
+
+        monkeypatch.setattr(preparation, "prepare", counting)
+        self._made = 0
+
+    def transactions(self, count: int) -> list[bytes]:
+        self._made += count
+        return [self.here.transaction(f"t{self._made - n}") for n in range(count)]
+
+    async def batch(self, count: int) -> Counter[str]:
+        """Returns the error codes of a batch; an empty one for each accepted transaction."""
+        request = pb.SubmitBatchRequest(
+            transactions=self.transactions(count), wait_for=pb.WAIT_FOR_NONE
+        )
+        response = await self.service.submit_batch(request, caller())
+        return Counter(result.error.code for result in response.results)
+
+    def stream(self, messages: list[list[bytes]], by: Any) -> Any:
+        async def requests() -> AsyncIterator[pb.SubmitStreamRequest]:
+            for raws in messages:
+                yield pb.SubmitStreamRequest(transactions=raws, wait_for=pb.WAIT_FOR_NONE)
+                await asyncio.sleep(0)
+
+        return aclosing(cast("Any", self.service.submit_stream(requests(), by)))
+
+    def execute(self, count: int) -> None:
+        for pending in self.pool.take(count, 1 << 20, 1 << 20):
+            self.pool.remove(pending.id)
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+    with world(tmp_path) as here:
+        yield Node(here, monkeypatch)
+
+
+@looped
+async def test_at_three_times_the_capacity_only_what_is_accepted_is_parsed(node: Node) -> None:
+    assert await node.batch(2 * SHARE) == {"": SHARE, Code.POOL_FULL: SHARE}
+    for _ in range(3):
+        node.execute(9)
+        at_once = await asyncio.gather(*(node.batch(9) for _ in range(3)))
+        assert sum(at_once, Counter[str]()) == {"": 9, Code.POOL_FULL: 18}
+    assert len(node.parsed) == SHARE + 3 * 9
+    node.execute(SHARE)
+    assert not node.pool._used
+    assert await node.batch(SHARE) == {"": SHARE}, "it recovers at once"
+
+
+@looped
+async def test_a_single_call_is_refused_unparsed_with_resource_exhausted(node: Node) -> None:
+    await node.batch(SHARE)
+    with refused(Code.POOL_FULL):
+        await node.service.submit(pb.SubmitRequest(transaction=b"never parsed"), caller())
+    assert len(node.parsed) == SHARE
+    assert CATALOGUE[Code.POOL_FULL].status == "RESOURCE_EXHAUSTED"
+
+
+@looped
+async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(node: Node) -> None:
+    """Else the overload piles up in the connection, where nobody can refuse it."""
+    node.here.submission.preparation.executor = Waiting()
+    async with node.stream([node.transactions(SHARE) for _ in range(3)], caller()) as responses:
+        results = list[pb.SubmitResult]()
+        while len(results) < 2 * SHARE:
+            results += (await anext(responses)).results
+    assert [each.sequence for each in results] == list(range(SHARE, 3 * SHARE))
+    assert all(each.error.code == Code.POOL_FULL and each.error.retry_after_us for each in results)
+    await asyncio.sleep(0)
+    assert (node.parsed, node.pool._used) == ([], {}), "the caller has left"
+
+
+@looped
+async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(node: Node) -> None:
+    threads = node.here.submission.preparation.executor = Waiting()
+    junk = [b"%d" % number for number in range(100)]
+    async with node.stream([junk], caller("utility/other")) as responses:
+        await anext(responses)
+        assert await node.batch(2) == {"": 2}
+        threads.work()
+
+
+@looped
+async def test_messages_before_a_bad_one_are_answered_before_the_stream_fails(node: Node) -> None:
+    answered = list[int]()
+    async with node.stream([node.transactions(5), [b""] * (MAX_BATCH + 1)], caller()) as responses:
+        with refused(Code.BAD_REQUEST):
+            async for response in responses:
+                answered += [each.sequence for each in response.results]
+    assert answered == list(range(5))
