@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Final, Self
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.transaction import TransactionId, id_of
 from twinledger.node.ordering.submission import (
     Outcome,
     Settled,
@@ -36,6 +36,7 @@ Result = tuple[int, TransactionId, SubmissionStatus | LedgerError]
 _Offered = tuple[int, bytes, int, int]
 """A sequence number, the transaction, the stage to wait for, and its reserved part of the pool."""
 
+_UNREAD: Final = TransactionId(b"")
 _AHEAD: Final = 1000
 _AHEAD_BYTES: Final = 1 << 20
 """The most of one call that is prepared at a time: more would crowd others out of the cache."""
@@ -71,14 +72,22 @@ class Outcomes:
     def offer(self, raws: Sequence[bytes], first: int, wait_for: int) -> None:
         """Queues for `admit` the transactions that get room in the pool, and refuses the rest.
 
-        Their sequence numbers begin at `first`.
+        Their sequence numbers begin at `first`. One that is pending already needs no room.
         """
         pool = self._submission.pool
         parts = pool.reserve(self._caller, raws)
-        self._offered += [(first + n, raws[n], wait_for, part) for n, part in enumerate(parts)]
-        self._unadmitted += len(parts)
+        offered = [(first + n, raws[n], wait_for, part) for n, part in enumerate(parts)]
         if len(parts) < len(raws):
-            self.refuse(first + len(parts), len(raws) - len(parts), pool.refuse(self._caller))
+            full = pool.refuse(self._caller)
+            for sequence, raw in enumerate(raws[len(parts) :], first + len(parts)):
+                transaction_id = id_of(raw)
+                pending = pool.get(transaction_id) if transaction_id else None
+                if pending is not None and pending.raw == raw:
+                    offered.append((sequence, pending.raw, wait_for, 0))
+                else:
+                    self._results.append((sequence, _UNREAD, full))
+        self._offered += offered
+        self._unadmitted += len(offered)
         self._changed.set()
 
     async def admit(self) -> None:
@@ -141,8 +150,7 @@ class Outcomes:
 
     def refuse(self, first: int, count: int, error: LedgerError) -> None:
         """Records that transactions were refused without being parsed."""
-        unread = TransactionId(b"")
-        self._results += [(sequence, unread, error) for sequence in range(first, first + count)]
+        self._results += [(sequence, _UNREAD, error) for sequence in range(first, first + count)]
         self._changed.set()
 
     async def next(self) -> Result:

@@ -2,8 +2,8 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack, aclosing
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -77,13 +77,17 @@ class Node:
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
-    with world(tmp_path) as here:
-        yield Node(here, monkeypatch)
+def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[], Node]]:
+    """Returns a function that makes the node, which needs a running loop."""
+    with ExitStack() as stack:
+        yield lambda: Node(stack.enter_context(world(tmp_path)), monkeypatch)
 
 
 @looped
-async def test_at_three_times_the_capacity_only_what_is_accepted_is_parsed(node: Node) -> None:
+async def test_at_three_times_the_capacity_only_what_is_accepted_is_parsed(
+    start: Callable[[], Node],
+) -> None:
+    node = start()
     assert await node.batch(2 * SHARE) == {"": SHARE, Code.POOL_FULL: SHARE}
     for _ in range(3):
         node.execute(9)
@@ -96,7 +100,10 @@ async def test_at_three_times_the_capacity_only_what_is_accepted_is_parsed(node:
 
 
 @looped
-async def test_a_single_call_is_refused_unparsed_with_resource_exhausted(node: Node) -> None:
+async def test_a_single_call_is_refused_unparsed_with_resource_exhausted(
+    start: Callable[[], Node],
+) -> None:
+    node = start()
     await node.batch(SHARE)
     with refused(Code.POOL_FULL):
         await node.service.submit(pb.SubmitRequest(transaction=b"never parsed"), caller())
@@ -105,8 +112,11 @@ async def test_a_single_call_is_refused_unparsed_with_resource_exhausted(node: N
 
 
 @looped
-async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(node: Node) -> None:
+async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(
+    start: Callable[[], Node],
+) -> None:
     """Else the overload piles up in the connection, where nobody can refuse it."""
+    node = start()
     node.here.submission.preparation.executor = Waiting()
     async with node.stream([node.transactions(SHARE) for _ in range(3)], caller()) as responses:
         results = list[pb.SubmitResult]()
@@ -119,7 +129,10 @@ async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(node:
 
 
 @looped
-async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(node: Node) -> None:
+async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(
+    start: Callable[[], Node],
+) -> None:
+    node = start()
     threads = node.here.submission.preparation.executor = Waiting()
     junk = [b"%d" % number for number in range(100)]
     async with node.stream([junk], caller("utility/other")) as responses:
@@ -129,7 +142,10 @@ async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(node:
 
 
 @looped
-async def test_messages_before_a_bad_one_are_answered_before_the_stream_fails(node: Node) -> None:
+async def test_messages_before_a_bad_one_are_answered_before_the_stream_fails(
+    start: Callable[[], Node],
+) -> None:
+    node = start()
     answered = list[int]()
     async with node.stream([node.transactions(5), [b""] * (MAX_BATCH + 1)], caller()) as responses:
         with refused(Code.BAD_REQUEST):
