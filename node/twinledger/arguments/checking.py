@@ -35,6 +35,11 @@ def checked(function: Callable[Parameters, Result]) -> Callable[Parameters, Resu
     return cast("Callable[Parameters, Result]", functools.wraps(function)(wrapper))
 
 
+def unchecked(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+    """Returns a `checked` function without its checks, for a caller that has made the same ones."""
+    return cast("Callable[Parameters, Result]", inspect.unwrap(function))
+
+
 def checked_methods(owner: Class) -> Class:
     """Decorates a class so that all its public methods are `checked`."""
     for name, member in list(vars(owner).items()):

@@ -71,23 +71,25 @@ def _changes(
 ) -> list[Change]:
     """Returns changes in the standard order: deletions, values, increments, desired values."""
     changes = [delete_property(path) for path in delete]
-    for argument, values, section, field in (
-        ("set", reported, operation_pb2.SECTION_REPORTED, "set"),
-        ("increment", increment, operation_pb2.SECTION_REPORTED, "increment"),
-        ("desired", desired, operation_pb2.SECTION_DESIRED, "set"),
-    ):
-        for path, value in values.items() if values else ():
-            action: dict[str, Any] = {field: _value(value, f"{argument}[{path!r}]")}
-            changes.append(Change(path=path, section=section, **action))
+    for path, value in reported.items() if reported else ():
+        message = _value(value, "set", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, set=message))
+    for path, value in increment.items() if increment else ():
+        message = _value(value, "increment", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, increment=message))
+    for path, value in desired.items() if desired else ():
+        message = _value(value, "desired", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_DESIRED, set=message))
     return changes
 
 
-def _value(value: Value, argument: str) -> value_pb2.Value:
+def _value(value: Value, argument: str, key: str | None = None) -> value_pb2.Value:
     """Converts a value; an error names the argument that it came from."""
     try:
         return to_message(value)
     except LedgerError as error:
-        raise LedgerError(error.code, f"{argument}: {error.detail}") from None
+        source = argument if key is None else f"{argument}[{key!r}]"
+        raise LedgerError(error.code, f"{source}: {error.detail}") from None
 
 
 @checked
@@ -144,14 +146,17 @@ def update_twin(
         expected_version: Fail with VERSION_MISMATCH unless the twin has this version.
         observed_at: When the values were observed.
     """
-    return Operation(
-        update_twin=operation_pb2.UpdateTwin(
-            twin_id=twin_id,
-            changes=[*_changes(set, desired, delete, increment), *changes],
-            expected_version=expected_version,
-            observed_at_us=_optional_us(observed_at),
-        )
-    )
+    # Filled in place: a constructor copies each message that it is given, which is much slower.
+    operation = Operation()
+    update = operation.update_twin
+    update.twin_id = twin_id
+    for change in (*_changes(set, desired, delete, increment), *changes):
+        update.changes.append(change)
+    if expected_version is not None:
+        update.expected_version = expected_version
+    if observed_at is not None:
+        update.observed_at_us = stated_microseconds(observed_at)
+    return operation
 
 
 @checked

@@ -1,9 +1,9 @@
 """`ledger.twins`: changes and reads twins."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
-from typing import Annotated
+from typing import Annotated, Final
 
-from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.checking import checked_methods, unchecked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
 from twinledger.client import commands, operations
 from twinledger.client.commands import CommandOutcome, CommandStatus
@@ -36,6 +36,9 @@ _DIRECTIONS = {
     Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,
     Direction.UPSTREAM: twin_service_pb2.DIRECTION_UPSTREAM,
 }
+
+_update_twin: Final = unchecked(operations.update_twin)
+"""`Twins.update` has the same parameters, and checking twice costs a tenth of the call."""
 
 
 @checked_methods
@@ -85,7 +88,7 @@ class Twins:
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Changes properties, all or none; `operations.update_twin` explains the arguments."""
-        operation = operations.update_twin(
+        operation = _update_twin(
             twin_id,
             changes,
             set=set,

@@ -99,21 +99,20 @@ class TransactionReceipt:
         """Converts the protobuf message; an unknown outcome or event is ANSWER_UNPROVEN."""
         try:
             outcome = Outcome(message.outcome)
-            events = tuple(Event(EventKind(e.kind), e.subject, e.version) for e in message.events)
+            events = [Event(EventKind(e.kind), e.subject, e.version) for e in message.events[:]]
         except ValueError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
+        code, detail = message.code, message.detail
         return cls(
-            transaction_id=message.transaction_id,
-            height=message.height,
-            index=message.index,
-            outcome=outcome,
-            events=events,
-            block_time_us=message.block_time_us,
-            code=from_node(message.code, DETAIL_LENGTH_MAX) or None,
-            detail=from_node(message.detail, DETAIL_LENGTH_MAX) or None,
-            failed_operation=message.failed_operation
-            if message.HasField("failed_operation")
-            else None,
+            message.transaction_id,
+            message.height,
+            message.index,
+            outcome,
+            tuple(events),
+            message.block_time_us,
+            (code and from_node(code, DETAIL_LENGTH_MAX)) or None,
+            message.failed_operation if message.HasField("failed_operation") else None,
+            (detail and from_node(detail, DETAIL_LENGTH_MAX)) or None,
         )
 
 
