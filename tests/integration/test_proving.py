@@ -9,6 +9,7 @@ from click.testing import CliRunner
 
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
+from tests.unit.proofs.test_corruption import reference_verdict
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -21,7 +22,9 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client import operations as op
+from twinledger.ledger.trees.signed_group import is_group_signature
 from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.signed_transactions import split
 from twinledger.proofs.verify import verify
 
 
@@ -77,6 +80,25 @@ def test_a_node_proves_every_kind_of_claim_from_genesis_and_from_a_head(tmp_path
         updates = passport.proven.claim.facts["updates"]
         assert [each["version"] for each in updates] == list(range(1, 8))
         assert not any(each["pruned"] for each in updates)
+
+    with SingleNode(tmp_path) as node:
+        with_ledger(node, work)
+
+
+def test_each_transaction_of_a_signed_group_counts_and_is_proven_alone(tmp_path):
+    async def work(ledger: Ledger) -> None:
+        updates = [op.update_twin("pump-7", set={"flow": flow}) for flow in range(4)]
+        created, unsent, *others = ledger.sign_many([op.create_twin("pump-7"), *updates])
+        assert is_group_signature(split(created.raw).signatures[0])
+        altered = created.raw[:-1] + bytes([created.raw[-1] ^ 1])  # in the path
+        with refused(Code.BAD_SIGNATURE):
+            await ledger.send(replace(created, raw=altered))
+        await ledger.send(created)
+        await asyncio.gather(*(ledger.send(each, certified=True) for each in others))
+        for question in (proofs.transaction(created.id), proofs.history("pump-7")):
+            proof = await ledger.prove(question)
+            assert reference_verdict(proof.raw, ledger.chain_id, None) == "PROVEN"
+        assert (await ledger.transaction(unsent.id)).receipt is None
 
     with SingleNode(tmp_path) as node:
         with_ledger(node, work)
