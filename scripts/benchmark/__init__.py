@@ -1,9 +1,9 @@
-"""The benchmarks behind scripts/bench, chiefly this ledger and etcd under the same load.
+"""The benchmarks behind scripts/bench; docs/benchmarks.md says how to run them.
 
-Both are driven by the same closed loop from one process on one machine: a fixed number of 256-byte
-writes in flight, and a new one as soon as one is answered. Nothing here is a test: it measures and
-prints, and never fails on a figure. It is not part of the installed package.
+Nothing here is a test: it measures and prints, and never fails on a figure. It is not part of the
+installed package.
 
-Read in this order: load (the loop), etcd and ledger (the systems under load), main (with the
-upper bound that signature checks set).
+Read in this order: load (closed and open loops), measuring (one run, with machine and profiles),
+systems (this ledger, etcd and CometBFT), speed (their comparison). The other folders are
+independent: cluster, hostile, mirror and parts. Tests use chain and links, too.
 """

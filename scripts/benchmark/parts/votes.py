@@ -41,6 +41,7 @@ _CHAIN: Final = bytes(32)
 _ENDS: Final = (NodeId("node-0"), NodeId("node-1"))
 
 
+@click.command()
 def main() -> None:
     """Prints the costs of elections and of messages."""
     click.echo("\nWhat signed votes add to an election, in processor time\n")

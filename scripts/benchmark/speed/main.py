@@ -119,8 +119,8 @@ async def _etcd(folder: Path, plan: Plan, results: Results) -> None:
 async def _cometbft(folder: Path, plan: Plan, results: Results) -> None:
     if not plan.wants("cometbft"):
         return
-    if not cometbft.available():
-        click.echo("CometBFT is left out: Go, which builds it, is not installed.", err=True)
+    if not cometbft.provide():
+        click.echo("CometBFT is left out: Go is not installed, or could not build it.", err=True)
         return
     results.versions.append(f"CometBFT {cometbft.VERSION}")
     async with (

@@ -65,7 +65,7 @@ class Tally:
 
     def note(self, result: pb.SubmitResult, transaction: bytes, seconds: float) -> None:
         """Counts the outcome of a transaction that was due so many seconds ago."""
-        if result.status.stage == pb.STAGE_COMMITTED:
+        if result.status.stage in ledger.TOOK_EFFECT:
             self.latencies.append(seconds)
         elif result.HasField("error"):
             self.refusals[result.error.code] += 1

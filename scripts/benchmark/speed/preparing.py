@@ -11,7 +11,6 @@ from scripts.benchmark.systems import cometbft
 @click.option("--twins", default=TWINS, show_default=True, type=numbers, help="Sizes of ledgers.")
 def main(twins: tuple[int, ...]) -> None:
     """Builds CometBFT and the large ledgers into the cache folder."""
-    if cometbft.available():
-        cometbft.build()
+    cometbft.provide()
     for count in twins:
         click.echo(growth.built(count).path)

@@ -1,4 +1,7 @@
-"""The workloads of this ledger, each a function from running nodes to what is sent to them."""
+"""The workloads of this ledger, each a function from running nodes to what is sent to them.
+
+docs/benchmarks.md describes each.
+"""
 
 import asyncio
 import os
@@ -21,13 +24,11 @@ class Kind:
     """One workload of this ledger.
 
     Attributes:
-        description: What a request is.
         on: Returns the workload for running nodes.
         in_flight: The requests in flight of its runs, unless the user names others.
         updates_each: The updates in one request.
     """
 
-    description: str
     on: Callable[[Consortium], Workload]
     in_flight: tuple[int, ...] = (256,)
     updates_each: int = 1
@@ -107,13 +108,13 @@ def _watched(nodes: Consortium) -> Workload:
 
 
 KINDS: Final = {
-    "stream": Kind("singly signed updates through one stream", _streamed()),
-    "groups": Kind("the same, signed in groups", _groups, (256, 1024)),
-    "sdk": Kind("`twins.update` calls, signed while the clock runs", _sdk, (1, 256)),
-    "submit": Kind("bare `Submit` calls", lambda nodes: ledger.submitted(nodes.client), (1, 256)),
-    "fifty": Kind("updates in transactions of 50", _streamed(each=_FIFTY), (40,), _FIFTY),
-    "hot": Kind("a stream of updates to one twin", _streamed(twins=1)),
-    "mixed": Kind("`twins.update` and proven `twins.get` in turn", _mixed, (64,)),
-    "proofs": Kind("proofs of a twin, from genesis", _proofs, (16,)),
-    "watch": Kind(f"a stream of updates, each sent to {WATCHERS} watchers", _watched),
+    "stream": Kind(_streamed()),
+    "groups": Kind(_groups, (256, 1024)),
+    "sdk": Kind(_sdk, (1, 256)),
+    "submit": Kind(lambda nodes: ledger.submitted(nodes.client), (1, 256)),
+    "fifty": Kind(_streamed(each=_FIFTY), (40,), _FIFTY),
+    "hot": Kind(_streamed(twins=1)),
+    "mixed": Kind(_mixed, (64,)),
+    "proofs": Kind(_proofs, (16,)),
+    "watch": Kind(_watched),
 }

@@ -58,24 +58,19 @@ def _program() -> Path:
     return cache_folder() / f"cometbft-{VERSION}" / "cometbft"
 
 
-def available() -> bool:
-    """Returns whether CometBFT has been built, or Go is there to build it."""
-    return _program().exists() or shutil.which("go") is not None
-
-
-def build() -> None:
-    """Downloads and builds CometBFT into the cache folder, unless it is there."""
-    if not _program().exists():
+def provide() -> bool:
+    """Builds CometBFT into the cache folder if it must and can; returns whether it is there."""
+    if not _program().exists() and shutil.which("go"):
         click.echo(f"Building CometBFT {VERSION} in {_program().parent}, once.", err=True)
         command = ["go", "install", f"github.com/cometbft/cometbft/cmd/cometbft@{VERSION}"]
         environment = os.environ | {"GOBIN": str(_program().parent), "CGO_ENABLED": "0"}
-        subprocess.run(command, env=environment, check=True)  # noqa: S603 - fixed arguments
+        subprocess.run(command, env=environment, check=False)  # noqa: S603 - fixed arguments
+    return _program().exists()
 
 
 @asynccontextmanager
 async def cluster(folder: Path) -> AsyncIterator[tuple[str, Servers]]:
     """Runs three validators in `folder`, and yields the address of the one that gets the load."""
-    build()
     clients, peers = ([f"{HOST}:{port}" for port in free_ports(NODES)] for _ in range(2))
     _output("testnet", f"--v={NODES}", f"--o={folder}", f"--home={folder}")
     homes = [f"--home={folder}/node{number}" for number in range(NODES)]

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import click
+
 from scripts.benchmark.load import (
     KEYS,
     PATIENCE_SECONDS,
@@ -36,6 +38,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 NODES: Final = 3
+TOOK_EFFECT: Final = (ledger_service_pb2.STAGE_COMMITTED, ledger_service_pb2.STAGE_CERTIFIED)
 
 Supply = Callable[[int], Sequence[SignedTransaction]]
 """Signs so many new transactions."""
@@ -63,11 +66,13 @@ class Consortium:
         return pid
 
     async def settle(self) -> None:
-        """Waits until the followers have executed all that the leader has."""
+        """Waits until the followers have executed all that the leader has; warns of a new leader."""
         wanted = await height(stubs_of(self.client))
         for follower in self.followers.values():
             while await height(stubs_of(follower), wanted) < wanted:
                 pass
+        if (await self.client.status()).leader_id != self.leader.name:
+            click.echo("There was an election: the load now goes to a follower.", err=True)
 
 
 @asynccontextmanager
@@ -177,7 +182,7 @@ def submitted(client: Ledger) -> Workload:
 
         async def send(number: int) -> None:
             status = (await submit(requests[number], timeout=PATIENCE_SECONDS)).status
-            if status.stage != ledger_service_pb2.STAGE_COMMITTED:
+            if status.stage not in TOOK_EFFECT:
                 raise RuntimeError(f"a write was not committed: {status}")
 
         return calls(send)

@@ -1,0 +1,53 @@
+"""The benchmarks run on real nodes. No test here judges a figure."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from scripts.benchmark.__main__ import main
+from scripts.benchmark.speed import growth
+from scripts.benchmark.speed.results import Results
+from scripts.benchmark.speed.workloads import KINDS
+from scripts.benchmark.systems import cometbft, etcd
+
+BRIEFLY = ("--seconds=0.5", "--warm-up=0.1")
+
+
+def results_of(folder: Path, *arguments: str) -> Results:
+    file = folder / "results.json"
+    outcome = CliRunner().invoke(main, [*arguments, f"--json={file}"], catch_exceptions=False)
+    assert outcome.exit_code == 0, outcome.output
+    return Results.load(file)
+
+
+def test_nodes_start_from_copies_of_a_ledger_that_was_built_once(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    built = growth.built(600)
+    size = asyncio.run(growth.measure(tmp_path / "ledger", 600, 0.2, 0.01, None))
+    assert size.figures.rate > 0
+    assert growth.built(600).chain_id == built.chain_id
+
+
+@pytest.mark.full
+def test_every_workload_runs_in_closed_and_open_loops(tmp_path):
+    parts = ",".join([*KINDS, "catch-up"])
+    results = results_of(tmp_path, f"--only={parts}", "--in-flight=8", "--open-loop=50", *BRIEFLY)
+    assert {name: len(runs) for name, runs in results.runs.items()} == dict.fromkeys(KINDS, 2)
+    assert results.catch_up is not None
+
+
+@pytest.mark.full
+def test_an_overload_is_followed_to_its_end(tmp_path):
+    overload = results_of(tmp_path, "overload", "--seconds=4").overload
+    assert overload is not None
+    assert len(overload.intervals) == 2
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1200)  # the first run builds CometBFT
+def test_the_other_systems_are_measured_where_they_can_be_had(tmp_path):
+    results = results_of(tmp_path, "--only=etcd,etcd-lean,cometbft", "--in-flight=8", *BRIEFLY)
+    expected = ["etcd", "etcd-lean"] * etcd.installed() + ["cometbft"] * cometbft.provide()
+    assert list(results.runs) == expected

@@ -1,0 +1,79 @@
+"""Results become the right ratios, and their tables and plots can be made again from the JSON."""
+
+from dataclasses import replace
+
+from click.testing import CliRunner
+
+from scripts.benchmark.__main__ import COMMANDS, main
+from scripts.benchmark.measuring import Figures
+from scripts.benchmark.speed.results import CatchUp, Interval, Overload, Results, Size, ratios
+
+
+def run(in_flight: int, rate: float, p50_ms: float = 9, offered: float | None = None) -> Figures:
+    cpu = {"leader": 0.5, "follower": 0.25, "client": 0.125}
+    return Figures(in_flight, offered, rate, 3, p50_ms, 2 * p50_ms, cpu, 0)
+
+
+NOTHING = Results("2 cores", "2026-12-26", compiled=True, signature_us=50)
+COURSE = [Interval(until, 95, 200, 900, 150, 100) for until in (10, 20)]
+EVERYTHING = replace(
+    NOTHING,
+    runs={
+        "etcd": [run(1, 500, p50_ms=2), run(256, 4_000), run(256, 4_400, offered=4_800)],
+        "etcd-lean": [run(1, 900, p50_ms=1), run(256, 6_000), run(1024, 8_000)],
+        "cometbft": [run(256, 2_000), run(2048, 4_000)],
+        "stream": [run(256, 2_000), run(1024, 3_000), run(512, 990, offered=1_000)],
+        "groups": [run(256, 3_000), run(1024, 4_000)],
+        "sdk": [run(256, 1_500)],
+        "submit": [run(1, 150, p50_ms=6), run(256, 1_000)],
+        "fifty": [run(40, 2_000)],
+    },
+    sizes=[Size(10, 2, 90, 80, 1, run(256, 2_000)), Size(1_000, 3, 700, 500, 9, run(256, 1_800))],
+    catch_up=CatchUp(9_000, live=1_000, from_leader=2_000, replay=4_000),
+    overload=Overload(100, 300, 95, 500, 900, 990, {"POOL_FULL": 4_000}, 0, 100, 0, 0, 1, COURSE),
+)
+
+
+def test_ratios_compare_closed_loops_at_equal_load_and_also_with_the_best_of_the_others():
+    assert [(each.value, each.met, each.over_best) for each in ratios(EVERYTHING)] == [
+        (1.0, True, 0.5),
+        (0.5, True, 0.25),
+        (1.0, True, 0.5),
+        (0.75, False, None),
+        (0.25, True, 0.125),
+        (3.0, False, 6.0),
+        (0.5, False, 0.25),
+        (0.9, True, None),
+        (700, False, None),
+        (4.0, True, None),
+        (2.0, False, None),
+    ]
+
+
+def test_what_was_not_measured_meets_no_goal():
+    assert {(each.value, each.met) for each in ratios(NOTHING)} == {(None, False)}
+
+
+def test_saved_results_give_tables_and_small_plots_that_name_their_circumstances(tmp_path):
+    file = tmp_path / "results.json"
+    EVERYTHING.save(file)
+    assert Results.load(file) == EVERYTHING
+    outcome = CliRunner().invoke(main, ["report", str(file), "--plots", str(tmp_path)])
+    assert outcome.exit_code == 0, outcome.exception
+    assert "catch-up over the live rate" in outcome.stdout.splitlines()[-1]
+    for name in ("load", "growth", "overload"):
+        drawing = (tmp_path / f"{name}.svg").read_text()
+        assert "2026-12-26; 2 cores, compiled" in drawing
+        assert len(drawing) < 60_000
+
+
+def test_every_benchmark_can_be_loaded():
+    outcome = CliRunner().invoke(main, ["--help"])
+    assert outcome.exit_code == 0, outcome.exception
+    assert all(f"\n  {name} " in outcome.stdout for name in COMMANDS)
+
+
+def test_a_mistyped_part_is_refused_with_the_names_of_all():
+    outcome = CliRunner().invoke(main, ["--only", "streams"])
+    assert outcome.exit_code == 2
+    assert "there is no streams; there are etcd" in outcome.stderr
