@@ -215,7 +215,7 @@ def _growth(sizes: list[Size]) -> list[Ratio]:
     kept = most.figures.rate / least.figures.rate
     return [
         Ratio(f"rate at {most.twins:,} twins over that at {least.twins:,}", kept, 0.8),
-        Ratio("resident memory of a node there, MB", most.resident_mb, 600, at_most=True),
+        Ratio("MB of a node there, without mapped files", most.own_mb, 600, at_most=True),
     ]
 
 

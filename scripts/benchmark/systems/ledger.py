@@ -66,7 +66,7 @@ class Consortium:
         return pid
 
     async def settle(self) -> None:
-        """Waits until the followers have executed all that the leader has; warns of a new leader."""
+        """Waits until the followers have executed what the leader has; warns of a new leader."""
         wanted = await height(stubs_of(self.client))
         for follower in self.followers.values():
             while await height(stubs_of(follower), wanted) < wanted:

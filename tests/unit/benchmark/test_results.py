@@ -28,7 +28,7 @@ EVERYTHING = replace(
         "submit": [run(1, 150, p50_ms=6), run(256, 1_000)],
         "fifty": [run(40, 2_000)],
     },
-    sizes=[Size(10, 2, 90, 80, 1, run(256, 2_000)), Size(1_000, 3, 700, 500, 9, run(256, 1_800))],
+    sizes=[Size(10, 2, 90, 80, 1, run(256, 2_000)), Size(1_000, 3, 900, 700, 9, run(256, 1_800))],
     catch_up=CatchUp(9_000, live=1_000, from_leader=2_000, replay=4_000),
     overload=Overload(100, 300, 95, 500, 900, 990, {"POOL_FULL": 4_000}, 0, 100, 0, 0, 1, COURSE),
 )
