@@ -11,7 +11,7 @@ up to a block of answers at each end.
 import asyncio
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -125,7 +125,7 @@ class Run:
 Send = Callable[[int], Awaitable[object]]
 """Sends the n-th request and returns when it is answered; raises if it failed."""
 
-Driver = Callable[[Run], Awaitable[None]]
+Driver = Callable[[Run], Coroutine[None, None, None]]
 """Sends the requests of a run, and returns when all are answered; raises if one failed."""
 
 Workload = Callable[[int], Driver]
