@@ -12,12 +12,15 @@ MYPY_VERSION: Final = "2.4.1"
 """The one version of the compiler with which both forms were tested to agree."""
 
 _BY_PACKAGE: Final = {
-    "ledger": "block canonical domains header keys names receipt state transaction values wire",
+    "ledger": "block canonical domains header keys names receipt roles state transaction values "
+    "wire",
     "ledger.trees": "history_tree merkle signed_group state_tree state_tree_page",
     "consortium": "identities",
     "consortium.operations": "context",
-    "twins": "access change history reading records state_keys state_kinds tallies tree",
-    "twins.operations": "guard lifecycle",
+    "twins": "access access_rules change history policy reading records state_keys state_kinds "
+    "tallies tree",
+    "twins.models": "records",
+    "twins.operations": "guard lifecycle registry",
     "execution": "checks faults judge prepare results step transaction trees work",
 }
 MODULES: Final = frozenset(

@@ -110,7 +110,7 @@ class BlockJudge:
     ) -> None:
         """Applies the operations in order, and appends the event of each."""
         authors_may_differ = False
-        for operation_index, (kind, operation) in enumerate(transaction.operations):
+        for operation_index, operation in enumerate(transaction.operations):
             if authors_may_differ:
                 authors = check_signers(transaction, draft, self._time_us)
             context = Context(
@@ -124,8 +124,8 @@ class BlockJudge:
                 index,
                 operation_index,
             )
-            events.append(kind.apply(draft, operation, context))
-            authors_may_differ = kind.may_end_keys
+            events.append(operation.kind.apply(draft, operation.value, context))
+            authors_may_differ = operation.kind.may_end_keys
             if authors_may_differ:
                 self._identities.clear()
 

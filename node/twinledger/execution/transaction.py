@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
 
 from twinledger.ledger import keys, names
@@ -117,23 +118,25 @@ def _sized(content: bytes, size: int, name: str) -> bytes:
 
 
 def _read_authors(messages: Sequence[transaction_pb2.Author], limits: Limits) -> tuple[Author, ...]:
-    if not messages:
-        raise LedgerError(Code.MALFORMED, "it names no author")
     if len(messages) > limits.max_authors:
         raise LedgerError(Code.TOO_MANY_AUTHORS, f"at most {limits.max_authors}")
-    authors = tuple([_read_author(message) for message in messages[:]])
-    if len({author.identity for author in authors}) != len(authors):
+    listed = messages[:]
+    if not listed:
+        raise LedgerError(Code.MALFORMED, "it names no author")
+    authors = tuple([_read_author(m.identity, m.public_key, m.suite) for m in listed])
+    if len(authors) > 1 and len({author.identity for author in authors}) != len(authors):
         raise LedgerError(Code.DUPLICATE_AUTHOR)
     return authors
 
 
-def _read_author(message: transaction_pb2.Author) -> Author:
-    identity = names.identity(message.identity)
-    if message.suite != keys.SUITE_ED25519:
-        raise LedgerError(Code.UNKNOWN_SUITE, f"suite {message.suite} of {identity}")
-    if len(message.public_key) != keys.PUBLIC_KEY_SIZE:
+@lru_cache(maxsize=4096)  # the same few identities sign nearly everything
+def _read_author(name: str, public_key: bytes, suite: int) -> Author:
+    identity = names.identity(name)
+    if suite != keys.SUITE_ED25519:
+        raise LedgerError(Code.UNKNOWN_SUITE, f"suite {suite} of {identity}")
+    if len(public_key) != keys.PUBLIC_KEY_SIZE:
         raise LedgerError(Code.BAD_KEY, f"the key of {identity} has a wrong length")
-    return Author(identity, message.public_key, message.suite)
+    return Author(identity, public_key, suite)
 
 
 def _read_signatures(signatures: Sequence[bytes], author_count: int) -> tuple[bytes, ...]:
@@ -183,7 +186,7 @@ def check_signatures(transaction: Transaction) -> None:
 
 def check_key_proofs(transaction: Transaction) -> None:
     """Verifies the proof of every key being registered, or raises BAD_SIGNATURE."""
-    for kind, operation in transaction.operations:
-        if kind.key_proofs is not None:
-            for proof in kind.key_proofs(operation):
+    for operation in transaction.operations:
+        if operation.kind.key_proofs is not None:
+            for proof in operation.kind.key_proofs(operation.value):
                 proof.check()

@@ -62,7 +62,7 @@ class EventKind(StrEnum):
     WITNESS_DISQUALIFIED = "WITNESS_DISQUALIFIED"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True, unsafe_hash=True)
 class Event:
     """One effect of a transaction.
 
@@ -72,9 +72,17 @@ class Event:
         version: The twin's new version; 0 for any other subject.
     """
 
-    kind: EventKind
-    subject: str
-    version: int
+    kind: Final[EventKind]
+    subject: Final[str]
+    version: Final[int]
+
+    def __init__(self, kind: EventKind, subject: str, version: int) -> None:
+        self.kind = kind
+        self.subject = subject
+        self.version = version
+
+    def __reduce__(self) -> tuple[type[Event], tuple[EventKind, str, int]]:
+        return Event, (self.kind, self.subject, self.version)
 
 
 @dataclass(frozen=True, slots=True)

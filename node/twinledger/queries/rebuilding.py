@@ -140,9 +140,10 @@ class ByDeviceTime:
 
     def add(self, update: Update) -> None:
         """Applies the twin's next update, as `ByBlockTime.add` does."""
-        kind, value = operation = read_operation(update.operation, WIDEST_LIMITS)
+        operation = read_operation(update.operation, WIDEST_LIMITS)
+        kind = operation.kind
         if isinstance(kind, TwinOperationKind) and kind.until is not None:
-            earlier = ParsedOperation(kind, kind.until(value, self._time_us))
+            earlier = ParsedOperation(kind, kind.until(operation.value, self._time_us))
             _merge(self._records, self._ledger.apply(earlier, update))
             return
         before = find_twin(self._ledger, self._twin_id)

@@ -160,7 +160,7 @@ NO_POLICY: Final = Policy()
 """The policy of most twins: only the default rules apply."""
 
 
-POLICIES = b"policy/"
+POLICIES: Final = b"policy/"
 
 
 def policy_key(twin_id: TwinId) -> bytes:

@@ -173,8 +173,8 @@ def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwi
         raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
     return UpdateTwin(
         twin_id,
-        optional(message, "expected_version"),
-        optional(message, "observed_at_us"),
+        message.expected_version if message.HasField("expected_version") else None,
+        message.observed_at_us if message.HasField("observed_at_us") else None,
         changes,
     )
 

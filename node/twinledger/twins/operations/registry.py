@@ -7,7 +7,8 @@ disagree. So no program starts with an operation that it could not execute, weig
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from dataclasses import dataclass
+from typing import Any, Final, TypeAlias
 
 from twinledger.consortium.operations import evidence, governance, identities, nodes
 from twinledger.consortium.operations.kind import OperationKind, optional
@@ -58,30 +59,40 @@ def register(twin_kinds: Iterable[Kind], consortium_kinds: Iterable[Kind]) -> di
     return kinds
 
 
-KINDS: Final = register(
-    twin_kinds=[
-        *lifecycle.KINDS,
-        *migration.KINDS,
-        *relationships.KINDS,
-        *policy.KINDS,
-        *telemetry.KINDS,
-        *commands.KINDS,
-    ],
-    consortium_kinds=[
-        *identities.KINDS,
-        *governance.KINDS,
-        *nodes.KINDS,
-        *evidence.KINDS,
-        *models.KINDS,
-    ],
-)
+def _register_all() -> dict[str, Kind]:
+    # In a function, because mypyc knows the types of the families only after all modules' tops.
+    return register(
+        twin_kinds=[
+            *lifecycle.KINDS,
+            *migration.KINDS,
+            *relationships.KINDS,
+            *policy.KINDS,
+            *telemetry.KINDS,
+            *commands.KINDS,
+        ],
+        consortium_kinds=[
+            *identities.KINDS,
+            *governance.KINDS,
+            *nodes.KINDS,
+            *evidence.KINDS,
+            *models.KINDS,
+        ],
+    )
 
 
-class ParsedOperation(NamedTuple):
+KINDS: Final = _register_all()
+
+
+@dataclass(init=False, slots=True)
+class ParsedOperation:
     """An operation that passed every check that needs no state: its kind and its typed value."""
 
-    kind: Kind
-    value: Any
+    kind: Final[Kind]
+    value: Final[Any]
+
+    def __init__(self, kind: Kind, value: Any) -> None:
+        self.kind = kind
+        self.value = value
 
 
 def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOperation:
@@ -100,10 +111,11 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
 def work_of_operations(operations: Sequence[ParsedOperation], authors: int) -> int:
     """Returns the most that a transaction of these operations and so many authors costs."""
     work = _TRANSACTION_WORK + _AUTHOR_WORK * authors * (1 + len(operations))
-    for kind, operation in operations:
+    for operation in operations:
+        kind = operation.kind
         work += kind.work
         if kind.extra_work is not None:
-            work += kind.extra_work(operation, authors)
+            work += kind.extra_work(operation.value, authors)
     return work
 
 

@@ -18,7 +18,7 @@ EIGHT = datetime(2023, 11, 15, 8, tzinfo=UTC)
 
 
 def batches(pairs: Any) -> list[tuple[list[int], list[Any]]]:
-    _, record = read_operation(operations.record("pump-7", {"flow": pairs}), DEFAULT_LIMITS)
+    record = read_operation(operations.record("pump-7", {"flow": pairs}), DEFAULT_LIMITS).value
     return [([t - EIGHT_US for t in each.times_us], each.values) for each in record.batches]
 
 
