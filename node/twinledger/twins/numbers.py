@@ -7,8 +7,12 @@ double when it meets an int. An int is never rounded to make that happen.
 from __future__ import annotations
 
 import math
+from typing import TypeAlias
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue
+
+Number: TypeAlias = int | float
+"""Never just `float`: compiled code turns an int into a double wherever that type stands."""
 
 
 def as_double(value: CanonicalValue) -> float | None:
@@ -20,12 +24,12 @@ def as_double(value: CanonicalValue) -> float | None:
     return None
 
 
-def double_if_equal(number: int) -> float:
+def double_if_equal(number: int) -> Number:
     """Returns an int as it is stored over a double: as the double that equals it, if one does."""
     return double if (double := float(number)) == number else number
 
 
-def add(current: float, amount: float) -> int | float | None:
+def add(current: Number, amount: Number) -> Number | None:
     """Returns the sum of two numbers, or None if it does not fit.
 
     Two ints give an int, and anything else a double. An int that equals no double does not mix.

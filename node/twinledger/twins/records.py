@@ -114,9 +114,6 @@ class TwinRecord:
         self.property_root = property_root
         self.property_height = property_height
 
-    def __reduce__(self) -> tuple[object, tuple[TwinId, bytes]]:
-        return TwinRecord.decode, (self.twin_id, self.encode())
-
     @property
     def tree(self) -> Branch:
         """The root of its tree, and the block that wrote its page."""

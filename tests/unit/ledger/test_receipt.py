@@ -1,5 +1,6 @@
 """Receipts and their canonical bytes."""
 
+import pickle
 from typing import Any
 
 import pytest
@@ -36,6 +37,11 @@ def test_a_receipt_does_not_say_why_a_transaction_was_refused(outcome: Outcome):
     assert not receipt.committed
     assert receipt.consumed == (outcome is Outcome.REJECTED)
     assert Receipt.decode(receipt.encode()) == receipt
+
+
+def test_an_event_can_be_pickled_and_hashed():
+    event = Event(EventKind.TWIN_UPDATED, "pump", 2)
+    assert {pickle.loads(pickle.dumps(event))} == {event}
 
 
 def test_refusals_come_back():

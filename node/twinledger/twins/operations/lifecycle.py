@@ -367,9 +367,9 @@ def _conforming_value(
 
 
 def _sum(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalValue:
-    """Returns the incremented value. An absent property counts as 0, of the amount's type."""
-    amount = cast("float", change.value)
-    current = type(amount)(0) if previous is None else property_number(previous)
+    """Returns the incremented value. An absent property counts as 0."""
+    amount = cast("numbers.Number", change.value)
+    current: numbers.Number | None = 0 if previous is None else property_number(previous)
     if current is None:
         raise LedgerError(Code.WRONG_TYPE, f"the {change.label} of {twin_id} is not a number")
     total = numbers.add(current, amount)
