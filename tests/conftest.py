@@ -1,4 +1,4 @@
-"""Test configuration: the --full option, the ban on skips in CI, and the summary of seeds."""
+"""Test configuration: the markers, the ban on skips in CI, and the summary of seeds."""
 
 import gc
 import os
@@ -9,6 +9,8 @@ from typing import TypeVar
 
 import pytest
 from hypothesis import settings
+
+from twinledger.compiled import FORM
 
 Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
@@ -26,12 +28,27 @@ def nothing_may_skip() -> bool:
     return os.environ.get("CI") == "true" and (ROOT.parent / "shared").is_dir()
 
 
+def require_compiled(form: str) -> None:
+    """Skips a test of the compiled form only where nobody can expect that form."""
+    if form == "compiled":
+        return
+    unwanted = os.environ.get("TWINLEDGER_COMPILE") == "0" or "TWINLEDGER_INTERPRETED" in form
+    expected = os.environ.get("CI") == "true" or (ROOT.parent / "shared").is_dir()
+    assert unwanted or not expected, f"the cores are {form}"
+    pytest.skip(f"the cores are {form}")
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--full", action="store_true", help="run the long tests too")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "full: takes long; runs only with --full")
+    config.addinivalue_line(
+        "markers",
+        "interpreted: counts calls in a compiled module or patches one; where the cores are "
+        "compiled, tests/unit/compiled runs it in a process of its own",
+    )
     gc.set_threshold(20_000)  # a worker holds every module, which makes collections expensive
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
@@ -43,12 +60,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.getoption("--full"):
-        return
-    long = [item for item in items if item.get_closest_marker("full")]
-    if long:
-        config.hook.pytest_deselected(items=long)
-        items[:] = [item for item in items if item not in long]
+    unwanted = {"full": not config.getoption("--full"), "interpreted": FORM == "compiled"}
+    dropped = {item for item in items for mark in item.iter_markers() if unwanted.get(mark.name)}
+    if dropped:
+        config.hook.pytest_deselected(items=list(dropped))
+        items[:] = [item for item in items if item not in dropped]
 
 
 @pytest.hookimpl(wrapper=True)

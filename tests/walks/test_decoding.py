@@ -12,6 +12,7 @@ from twinledger.ledger.block import BlockBody
 NODES = 3
 
 
+@pytest.mark.interpreted
 def test_a_follower_decodes_a_block_once_and_so_does_the_leader(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -2,8 +2,10 @@
 
     python -m tests.unit.execution.fuzzing FIRST_SEED TRANSACTIONS
 
-Each interpreter comes to the same digest, whatever its hash seed and locale. An exception names its
-seed. Few hostile operations on twins are committed, so the first seeds also make ordinary traffic.
+Each interpreter comes to the same digest, compiled or not, whatever its hash seed and locale. The
+digest covers headers, and so roots and receipts, and the refusals with their details. An exception
+names its seed. Few hostile operations on twins are committed, so the first seeds also make ordinary
+traffic.
 """
 
 import hashlib
@@ -17,6 +19,7 @@ import nacl.bindings
 from tests.unit.execution.chain import Chain, judged
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
+from twinledger.compiled import FORM
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 
@@ -29,6 +32,7 @@ SPOILT: Final = 24
 SEEDS_WITH_TRAFFIC: Final = 50
 ROUNDS: Final = 8
 """Of the traffic of a seed."""
+DIGEST: Final = hashlib.sha256()
 
 
 def block(chain: Chain, hostile: Hostile) -> bytes:
@@ -42,12 +46,14 @@ def execute(chain: Chain, payload: bytes, kind: EntryKind) -> Execution:
     chain.newest = chain.execute(payload, kind=kind)
     chain.state.take(chain.newest)
     assert chain.newest.faults == (), chain.newest.faults
+    DIGEST.update(chain.newest.header_hash + ascii(chain.newest.refusals).encode())
     return chain.newest
 
 
 def main(first_seed: int, transactions: int) -> None:
     """Runs seed after seed until there were so many transactions."""
-    first, digest, seed, executed = founded(), hashlib.sha256(), first_seed, 0
+    print(FORM)
+    first, seed, executed = founded(), first_seed, 0
     peopled, events = populated(Chain(MIXED_LIMITS)), set[str]()
     while executed < transactions:
         chain, hostile = copied(first), Hostile(seed)
@@ -57,18 +63,16 @@ def main(first_seed: int, transactions: int) -> None:
                 executed += len(done.receipts)
                 if number % 3 == 0:
                     execute(chain, hostile.configuration(chain), EntryKind.CONFIGURATION)
-                digest.update(chain.newest.header_hash)
             if seed < first_seed + SEEDS_WITH_TRAFFIC:
                 chain = copied(peopled)
                 for payload in mixed_blocks(chain, seed, ROUNDS):
                     done = execute(chain, payload, EntryKind.BLOCK)
                     events |= {event.kind for each in judged(done) for event in each.events}
-                digest.update(chain.newest.header_hash)
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise
         seed += 1
-    print(f"{executed} transactions of {seed - first_seed} seeds: {digest.hexdigest()}")
+    print(f"{executed} transactions of {seed - first_seed} seeds: {DIGEST.hexdigest()}")
     print("The traffic committed", *sorted(events))
 
 

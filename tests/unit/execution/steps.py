@@ -3,9 +3,12 @@
 import sys
 from collections.abc import Callable
 
+from twinledger.compiled import FORM
+
 
 def steps(do: Callable[[], object]) -> int:
     """How many functions are called, and generators resumed, while something is done."""
+    assert FORM != "compiled", "compiled calls are not counted: mark the test `interpreted`"
     count = 0
 
     def counting(_frame: object, event: str, _argument: object) -> None:

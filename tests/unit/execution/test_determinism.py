@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.conftest import require_compiled
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, MemoryState
 from tests.unit.ledger.wire import (
     create,
@@ -27,7 +28,7 @@ from twinledger.v1.operation_pb2 import Operation
 
 ROOT = Path(__file__).resolve().parents[3]
 SURROUNDINGS = (
-    {"PYTHONHASHSEED": "1", "LC_ALL": "C.UTF-8", "TZ": "UTC"},
+    {"PYTHONHASHSEED": "1", "LC_ALL": "C.UTF-8", "TZ": "UTC", "TWINLEDGER_INTERPRETED": "1"},
     {"PYTHONHASHSEED": "4711", "LC_ALL": "C", "PYTHONUTF8": "0", "TZ": "NPT-5:45"},
 )
 """The two locales that every machine has; the second makes ASCII the default encoding."""
@@ -90,14 +91,19 @@ def test_a_rejected_transaction_leaves_no_trace_in_the_state(
     [1_000, pytest.param(1_000_000, marks=[pytest.mark.full, pytest.mark.timeout(5_400)])],
     ids=["some", "a million"],
 )
-def test_the_same_blocks_have_the_same_headers_under_any_hash_seed_and_locale(transactions: int):
+def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_locale(
+    transactions: int,
+):
     first, second = [fuzzed(transactions, each) for each in SURROUNDINGS]
     with first, second:
         results = [run.communicate() for run in (first, second)]
     assert [first.returncode, second.returncode] == [0, 0], results
-    assert results[0] == results[1]
+    forms, digests = zip(*[output.split("\n", 1) for output, _ in results], strict=True)
+    assert (digests[0], results[0][1]) == (digests[1], results[1][1])
     of_twins = list(takewhile(lambda kind: kind is not EventKind.IDENTITY_ADMITTED, EventKind))
-    assert not {*of_twins, EventKind.PROPOSAL_PASSED} - set(results[0][0].split())
+    assert not {*of_twins, EventKind.PROPOSAL_PASSED} - set(digests[0].split())
+    assert forms[0].startswith("interpreted")
+    require_compiled(forms[1])
 
 
 def fuzzed(transactions: int, surroundings: dict[str, str]) -> subprocess.Popen[str]:

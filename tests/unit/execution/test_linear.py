@@ -36,6 +36,8 @@ from twinledger.twins.policy import Policy
 from twinledger.v1.model_pb2 import ComplexSchema, EnumSchema
 from twinledger.v1.operation_pb2 import Operation
 
+pytestmark = pytest.mark.interpreted
+
 SIZE = 100
 
 

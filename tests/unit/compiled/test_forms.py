@@ -1,0 +1,136 @@
+"""The compiled form: what it is built from, and when it runs.
+
+That both forms execute blocks alike is tested in ``execution/test_determinism.py``.
+"""
+
+import ast
+import os
+import shutil
+import subprocess
+import sys
+from importlib.metadata import version
+from pathlib import Path
+
+import pytest
+
+import twinledger
+from tests.conftest import require_compiled
+from twinledger.compiled import FORM, building
+from twinledger.compiled.modules import (
+    LIBRARY_PREFIX,
+    LIBRARY_SUFFIX,
+    MODULES,
+    MYPY_VERSION,
+    PACKAGES,
+    library_name,
+    read_sources,
+)
+
+ROOT = Path(__file__).resolve().parents[3]
+SOURCES = read_sources(twinledger.__path__)
+REPORT = """
+from twinledger.ledger import canonical
+from twinledger.compiled import FORM
+print(FORM, type(canonical.encode).__name__, canonical.encode(True).hex())
+"""
+
+
+def test_the_compiler_is_the_mypy_that_checks_the_sources():
+    assert f"mypy=={MYPY_VERSION}" in (ROOT / "scripts" / "constraints.txt").read_text().split()
+    assert version("mypy") == MYPY_VERSION
+
+
+def test_the_hash_covers_every_package_that_a_compiled_module_can_import():
+    assert {f"{module.split('.', 1)[1].replace('.', '/')}.py" for module in MODULES} <= set(SOURCES)
+    imported = {
+        line.split()[1].split(".")[1]
+        for content in SOURCES.values()
+        for line in content.decode().splitlines()
+        if line.lstrip().startswith(("from twinledger.", "import twinledger."))
+    }
+    assert imported <= set(PACKAGES)
+
+
+def test_every_package_with_a_compiled_module_chooses_the_form_first():
+    for package in {module.split(".")[1] for module in MODULES}:
+        _docstring, first, *_ = ast.parse(SOURCES[f"{package}/__init__.py"]).body
+        assert ast.unparse(first) == "import twinledger.compiled"
+
+
+@pytest.fixture
+def installed(tmp_path: Path) -> Path:
+    """A copy of the package `twinledger` as far as the codec needs it, with the library."""
+    require_compiled(FORM)
+    for name, content in SOURCES.items():
+        path = tmp_path / "twinledger" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+    library = Path("twinledger", "compiled", library_name(SOURCES))
+    shutil.copy(ROOT / "node" / library, tmp_path / library)
+    return tmp_path / "twinledger"
+
+
+def report(installed: Path, **settings: str) -> str:
+    command = [sys.executable, "-c", REPORT]
+    return subprocess.check_output(command, cwd=installed.parent, env=settings, text=True).strip()
+
+
+def test_the_library_runs_only_for_the_sources_that_it_was_built_from(installed: Path):
+    assert report(installed) == "compiled builtin_function_or_method 02"
+    with (installed / "ledger" / "limits.py").open("a") as not_itself_compiled:
+        not_itself_compiled.write("\n")
+    assert report(installed).endswith("changed after compiling) function 02")
+
+
+def test_one_variable_forces_the_interpreter(installed: Path):
+    forced = report(installed, TWINLEDGER_INTERPRETED="1")
+    assert forced == "interpreted (TWINLEDGER_INTERPRETED is set) function 02"
+
+
+def test_a_library_that_cannot_be_loaded_is_reported_and_not_used(installed: Path):
+    (installed / "compiled" / library_name(SOURCES)).write_bytes(b"")
+    text = report(installed)
+    assert text.startswith("interpreted (the compiled library cannot be loaded")
+    assert text.endswith("function 02")
+
+
+def test_a_failing_compiler_leaves_the_earlier_library_and_no_other_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    earlier = tmp_path / f"{LIBRARY_PREFIX}0{LIBRARY_SUFFIX}"
+    earlier.touch()
+    monkeypatch.setenv("CC", "false")
+    monkeypatch.setattr(building, "missing_tool", str)
+    monkeypatch.setattr(building, "_generate_c", lambda: (["twinledger/entry.c"], []))
+    with pytest.raises(building.BuildError, match="the C compiler failed"):
+        building.build({"entry.c": b""}, tmp_path)
+    assert list(tmp_path.iterdir()) == [earlier]
+
+
+def test_the_tests_that_need_the_interpreter_pass_in_a_process_of_their_own():
+    if FORM != "compiled":
+        return  # then they run in this one
+    files = [
+        file
+        for file in (ROOT / "tests").rglob("test_*.py")
+        if b"pytest.mark.interpreted" in file.read_bytes() and not file.samefile(__file__)
+    ]
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-q",
+            "-p",
+            "no:cacheprovider",
+            "-m",
+            "interpreted",
+            *files,
+        ],
+        cwd=ROOT,
+        env={**os.environ, "TWINLEDGER_INTERPRETED": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
