@@ -19,6 +19,7 @@ from twinledger.compiled.modules import (
     LIBRARY_SUFFIX,
     MODULES,
     MYPY_VERSION,
+    WITH_FLOATS,
     library_name,
 )
 
@@ -100,8 +101,18 @@ def _generate_c() -> tuple[list[str], list[str]]:
         library = mypycify([*_MYPY_OPTIONS, *paths], multi_file=True, group_name=GROUP)[0]
     except SystemExit:
         raise BuildError("mypyc refused the sources; see above") from None
+    files = [str(source) for source in library.sources]
+    _refuse_floats(files)
     headers = [*library.include_dirs, sysconfig.get_path("include")]
-    return [*map(str, library.sources), "twinledger/compiled/entry.c"], headers
+    return [*files, "twinledger/compiled/entry.c"], headers
+
+
+def _refuse_floats(files: list[str]) -> None:
+    """Raises if a module has a variable that would silently turn an int into a double."""
+    for path in map(Path, files):
+        module = path.stem.removeprefix("__native_").replace("___", ".")
+        if module in MODULES - WITH_FLOATS and b"double cpy_r_" in path.read_bytes():
+            raise BuildError(f"{module} has a value of type float; make it `int | float`")
 
 
 def _compile(files: list[str], headers: list[str]) -> Path:

@@ -1,11 +1,13 @@
 """Finds the library of the present sources, and makes Python import modules from it."""
 
+import copyreg
+import dataclasses
 import os
 import sys
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from pathlib import Path
 from types import ModuleType
-from typing import Final
+from typing import Any, Final
 
 import twinledger
 from twinledger.compiled.modules import LIBRARY_PREFIX, MODULES, library_name, read_sources
@@ -58,4 +60,17 @@ class _Importer:
         return module
 
     def exec_module(self, module: ModuleType) -> None:
-        """Does nothing: a compiled module runs its body when it is created."""
+        """Makes its frozen dataclasses fit for copy and pickle. Its body has run already."""
+        for kind in vars(module).values():
+            ours = isinstance(kind, type) and kind.__module__ == module.__name__
+            if ours and "__dataclass_fields__" in vars(kind) and "__reduce__" not in vars(kind):
+                copyreg.pickle(kind, _reduce)
+
+
+def _reduce(record: Any) -> tuple[Any, ...]:
+    fields = {each.name: getattr(record, each.name) for each in dataclasses.fields(record)}
+    return _construct, (type(record), fields)
+
+
+def _construct(kind: type, fields: dict[str, object]) -> object:
+    return kind(**fields)

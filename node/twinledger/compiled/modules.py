@@ -30,6 +30,9 @@ MODULES: Final = frozenset(
 )
 """The modules on the path of an update. Each one more makes every installation longer."""
 
+WITH_FLOATS: Final = frozenset({"twinledger.ledger.canonical", "twinledger.ledger.values"})
+"""The only ones that may have variables of type float: they know that the value is no int."""
+
 PACKAGES: Final = ("compiled", "consensus", "v1", "ledger", "consortium", "twins", "execution")
 """All that compiled modules may import: the compiler copies constants and types from there."""
 

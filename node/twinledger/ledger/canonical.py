@@ -47,6 +47,8 @@ _MAP: Final = 9
 
 _HEADER_BYTES: Final = 5
 """The length of a first byte and the size that follows it."""
+_EMPTY_LIST: Final = bytes([_LIST, 0, 0, 0, 0])
+_EMPTY_MAP: Final = bytes([_MAP, 0, 0, 0, 0])
 
 
 @final
@@ -163,13 +165,16 @@ def _write_container(out: BytesWriter, value: Any, depth: int) -> None:
         raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} has no canonical encoding")
     if depth >= MAX_DEPTH:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
+    if not value:  # per byte on the wire, empty ones would be the slowest input
+        out.write(_EMPTY_LIST if kind is list else _EMPTY_MAP)
+        return
     out.append(_LIST if kind is list else _MAP)
     write_i32_be(out, len(value))
     if kind is list:
         items: list[object] = value
         for item in items:
             write(out, item, depth + 1)
-    elif value:
+    else:
         _write_entries(out, value, depth + 1)
 
 

@@ -80,7 +80,7 @@ _READERS: dict[str, Callable[[value_pb2.Value, int], CanonicalValue]] = {
 }
 
 
-def to_wire(value: CanonicalValue) -> value_pb2.Value:
+def to_wire(value: object) -> value_pb2.Value:
     """Converts a canonical value to a wire value.
 
     Raises:
@@ -93,7 +93,7 @@ def to_wire(value: CanonicalValue) -> value_pb2.Value:
         raise LedgerError(Code.BAD_VALUE, str(error)) from None
 
 
-def _write(value: CanonicalValue) -> value_pb2.Value:
+def _write(value: object) -> value_pb2.Value:
     writer = _WRITERS.get(type(value))
     if writer is None:
         raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} is no kind of value")
