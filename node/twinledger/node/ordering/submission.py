@@ -35,6 +35,9 @@ from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
+ADMITTED_AT_ONCE: Final = 32
+"""Transactions admitted in one turn of the event loop. Each reads the disk, which hands the
+interpreter to a busy thread for up to half a millisecond."""
 _REFUSED: Final = Account("refused", "")
 """The account under which transactions that the leader refused are prepared again."""
 _EXPIRED_KEPT: Final = 100_000
@@ -160,7 +163,7 @@ class Submission:
         await self.feed.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
         block = self._next_block()
-        async for position, item in in_pieces(enumerate(prepared)):
+        async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
             try:
                 transaction = _parsed(item)
                 if self.status(transaction.id) is None:

@@ -118,9 +118,9 @@ class Turns(Generic[Item]):
             queues.move_to_end(name)
 
 
-async def in_pieces(items: Iterable[Element]) -> AsyncIterator[Element]:
-    """Yields the items, and lets the event loop run other tasks after every PIECE of them."""
+async def in_pieces(items: Iterable[Element], size: int = PIECE) -> AsyncIterator[Element]:
+    """Yields the items, and lets the event loop run other tasks after every `size` of them."""
     for number, item in enumerate(items, 1):
         yield item
-        if number % PIECE == 0:
+        if number % size == 0:
             await asyncio.sleep(0)

@@ -3,7 +3,8 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
-from typing import ClassVar, Final
+from operator import itemgetter
+from typing import ClassVar, Final, TypeVar
 
 from twinledger.consortium.convictions import convictions
 from twinledger.ledger import names
@@ -18,8 +19,8 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
-from twinledger.node.ordering.turns import Account, in_pieces
-from twinledger.node.services.outcomes import Outcomes
+from twinledger.node.ordering.turns import PIECE, Account
+from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
 from twinledger.node.services.simulating import simulate
@@ -37,6 +38,8 @@ MAX_STREAM_WAITING: Final = 8192
 
 CERTIFYING_S: Final = 3.0
 """How long a proof waits for a height to be certified, before the caller gets an error."""
+
+_Results = TypeVar("_Results", pb.SubmitBatchResponse, pb.SubmitStreamResponse)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -71,15 +74,16 @@ class LedgerService:
     ) -> pb.SubmitBatchResponse:
         """Submits many transactions, each with its own outcome."""
         _check_batch(request.transactions)
-        count = len(request.transactions)
-        results: list[pb.SubmitResult] = [pb.SubmitResult()] * count
         async with self._outcomes(caller) as outcomes:
             _offer(outcomes, request, 0, caller)
             await outcomes.admit()
-            async for _ in in_pieces(range(count)):
-                sequence, transaction_id, outcome = await outcomes.next()
-                results[sequence] = self._result(caller, sequence, transaction_id, outcome)
-        return pb.SubmitBatchResponse(results=results)
+            results = [await outcomes.next() for _ in range(len(request.transactions))]
+        results.sort(key=itemgetter(0))
+        response = pb.SubmitBatchResponse()
+        for begin in range(0, len(results), PIECE):
+            self._render(caller, results[begin : begin + PIECE], response)
+            await asyncio.sleep(0)
+        return response
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     async def submit_stream(
@@ -93,9 +97,7 @@ class LedgerService:
             admitter.add_done_callback(outcomes.wake)
             try:
                 while (results := await outcomes.batch(reader, admitter)) is not None:
-                    yield pb.SubmitStreamResponse(
-                        results=[self._result(caller, *r) for r in results]
-                    )
+                    yield self._render(caller, results, pb.SubmitStreamResponse())
                 await (admitter if admitter.done() else reader)
             finally:
                 for task in (reader, admitter):
@@ -231,19 +233,17 @@ class LedgerService:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.feed.height}")
         return block_message(self.chain.block(height))
 
-    def _result(
-        self,
-        caller: Caller,
-        sequence: int,
-        transaction_id: TransactionId,
-        outcome: SubmissionStatus | LedgerError,
-    ) -> pb.SubmitResult:
-        """Returns the result of one of several submissions."""
-        if isinstance(outcome, LedgerError):
-            return pb.SubmitResult(sequence=sequence, error=error_message(outcome))
-        return pb.SubmitResult(
-            sequence=sequence, status=self._status(caller, transaction_id, outcome)
-        )
+    def _render(self, caller: Caller, results: list[Result], response: _Results) -> _Results:
+        """Adds results to a response and returns it. An error that refuses many is rendered once."""
+        add, errors = response.results.add, dict[LedgerError, pb.Error]()
+        for sequence, transaction_id, outcome in results:
+            if isinstance(outcome, LedgerError):
+                if outcome not in errors:
+                    errors[outcome] = error_message(outcome)
+                add(sequence=sequence, error=errors[outcome])
+            else:
+                add(sequence=sequence, status=self._status(caller, transaction_id, outcome))
+        return response
 
     def _status(
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None

@@ -17,13 +17,14 @@ from typing import Final, Self
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId, id_of
 from twinledger.node.ordering.submission import (
+    ADMITTED_AT_ONCE,
     Outcome,
     Settled,
     Submission,
     SubmissionStatus,
     Waiting,
 )
-from twinledger.node.ordering.turns import PIECE, Account
+from twinledger.node.ordering.turns import Account
 from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -40,6 +41,8 @@ _UNREAD: Final = TransactionId(b"")
 _AHEAD: Final = 1000
 _AHEAD_BYTES: Final = 1 << 20
 """The most of one call that is prepared at a time: more would crowd others out of the cache."""
+MESSAGE_PARTS: Final = 600
+"""The results and events in one message of a stream: a few milliseconds of rendering."""
 
 
 class Outcomes:
@@ -94,12 +97,12 @@ class Outcomes:
         """Submits the queued transactions, until none is left."""
         while self._offered:
             raws = self._ahead()
-            if len(raws) == len(self._offered) <= PIECE:
+            if len(raws) == len(self._offered) <= ADMITTED_AT_ONCE:
                 await self._admit_piece(len(raws))
                 continue
             with self._submission.preparing(raws, self._caller):
-                for begin in range(0, len(raws), PIECE):
-                    await self._admit_piece(min(PIECE, len(raws) - begin))
+                for begin in range(0, len(raws), ADMITTED_AT_ONCE):
+                    await self._admit_piece(min(ADMITTED_AT_ONCE, len(raws) - begin))
                     await asyncio.sleep(0)
 
     async def admit_always(self) -> None:
@@ -163,7 +166,7 @@ class Outcomes:
     async def batch(
         self, reader: "asyncio.Task[None]", admitter: "asyncio.Task[None]"
     ) -> list[Result] | None:
-        """Returns between one and PIECE outcomes, or None when there will be no more.
+        """Returns the outcomes for one message, or None when there will be no more.
 
         More can come while `reader` runs or a transaction is pending, unless a task has failed.
         """
@@ -173,7 +176,12 @@ class Outcomes:
                 return None
             self._changed.clear()
             await self._changed.wait()
-        known, self._results = self._results[:PIECE], self._results[PIECE:]
+        count = parts = 0
+        while count < len(self._results) and parts < MESSAGE_PARTS:
+            outcome = self._results[count][2]
+            parts += 1 + (len(outcome.receipt.events) if isinstance(outcome, Settled) else 0)
+            count += 1
+        known, self._results = self._results[:count], self._results[count:]
         self._changed.set()
         return known
 

@@ -19,8 +19,8 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Submission, settled
-from twinledger.node.ordering.turns import PIECE, Account
-from twinledger.node.services.outcomes import Outcomes
+from twinledger.node.ordering.turns import Account
+from twinledger.node.services.outcomes import MESSAGE_PARTS, Outcomes
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
 
@@ -44,7 +44,7 @@ async def test_thousands_of_outcomes_leave_in_many_messages() -> None:
     async with Outcomes(
         cast("Submission", InBlocks()), nothing, Account("a", "a/device")
     ) as outcomes:
-        outcomes.refuse(0, 2 * PIECE + 1, LedgerError(Code.RATE_LIMITED))
+        outcomes.refuse(0, 2 * MESSAGE_PARTS + 1, LedgerError(Code.RATE_LIMITED))
         reader = asyncio.create_task(asyncio.sleep(0))
         reader.add_done_callback(outcomes.wake)
         admitter = asyncio.create_task(outcomes.admit_always())
@@ -53,8 +53,8 @@ async def test_thousands_of_outcomes_leave_in_many_messages() -> None:
             sizes.append(len(batch))
             got += [sequence for sequence, _, _ in batch]
         admitter.cancel()
-    assert sizes == [PIECE, PIECE, 1]
-    assert got == list(range(2 * PIECE + 1))
+    assert sizes == [MESSAGE_PARTS, MESSAGE_PARTS, 1]
+    assert got == list(range(2 * MESSAGE_PARTS + 1))
 
 
 @looped
