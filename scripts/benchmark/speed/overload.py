@@ -30,7 +30,7 @@ from twinledger.ledger.errors import Code
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _STREAMS: Final = 4
-"""A node stops reading one stream before its pool is full; several reach the refusals."""
+"""Several, so that they compete for the room that each block frees."""
 _TICK_SECONDS: Final = 0.05
 _LATE_SECONDS_MAX: Final = 1.0
 _BATCH_MAX: Final = 1_000

@@ -234,7 +234,7 @@ class LedgerService:
         return block_message(self.chain.block(height))
 
     def _render(self, caller: Caller, results: list[Result], response: _Results) -> _Results:
-        """Adds results to a response and returns it. An error that refuses many is rendered once."""
+        """Returns the response with these results added. A shared error is rendered once."""
         add, errors = response.results.add, dict[LedgerError, pb.Error]()
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
