@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
@@ -56,6 +57,7 @@ class BlockJudge:
 
     def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
+        offer_interpreter_lock()
         self.receipts.append(self._receipt_of(len(self.receipts), prepared))
 
     def _receipt_of(self, index: int, prepared: Prepared) -> bytes:
@@ -111,6 +113,7 @@ class BlockJudge:
         """Applies the operations in order, and appends the event of each."""
         authors_may_differ = False
         for operation_index, operation in enumerate(transaction.operations):
+            offer_interpreter_lock()
             if authors_may_differ:
                 authors = check_signers(transaction, draft, self._time_us)
             context = Context(

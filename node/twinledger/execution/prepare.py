@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.execution.checks import check_chain
 from twinledger.execution.faults import attempt
 from twinledger.execution.transaction import Transaction, check_signatures, parse
@@ -38,6 +39,7 @@ class Prepared:
 
 def prepare(raw: bytes, limits: Limits, chain_id: bytes) -> Prepared:
     """Parses a transaction and checks its chain and signatures. No bytes make it raise."""
+    offer_interpreter_lock()
     transaction = attempt(read_transaction, raw, limits)
     if isinstance(transaction, LedgerError):
         return Prepared(raw, None, _without_traceback(transaction), limits)

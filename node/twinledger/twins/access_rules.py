@@ -12,6 +12,7 @@ from enum import IntEnum, IntFlag
 from functools import lru_cache
 from typing import Any, NewType
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
@@ -151,6 +152,7 @@ def in_force(item: Rule | SignOff, time_us: int) -> bool:
 
 def upwards(path: str) -> Iterator[str]:
     """Yields the paths whose rules cover a path: itself, its ancestors, then the whole twin."""
+    offer_interpreter_lock()
     while path:
         yield path
         path = path.rpartition("/")[0]

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, TypeVar, cast
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
@@ -57,16 +58,12 @@ _SECTIONS: Final[dict[int, Section]] = {
 
 @dataclass(init=False, slots=True)
 class Change:
-    """One change of one property; the value is None for a deletion.
-
-    `rule_path` is its path with the section, as access rules and the twin's tree name it.
-    """
+    """One change of one property; the value is None for a deletion."""
 
     path: Final[PropertyPath]
     section: Final[Section]
     kind: Final[Action]
     value: Final[CanonicalValue]
-    rule_path: Final[str]
 
     def __init__(
         self, path: PropertyPath, section: Section, kind: Action, value: CanonicalValue
@@ -75,7 +72,11 @@ class Change:
         self.section = section
         self.kind = kind
         self.value = value
-        self.rule_path = f"{section}/{path}"
+
+    @property
+    def rule_path(self) -> str:
+        """Its path with the section, as access rules and the twin's tree name it."""
+        return f"{self.section}/{self.path}"
 
     @property
     def label(self) -> str:
@@ -250,6 +251,7 @@ def read_changes(
 
 
 def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
+    offer_interpreter_lock()
     kind = message.WhichOneof("change")
     path = names.path(message.path, PATH_DEPTH_MAX if kind == "delete" else limits.max_path_depth)
     section = _SECTIONS.get(message.section)
@@ -309,6 +311,7 @@ def _apply_changes(
     model = model_of(state, guard.twin)
     grown = 0
     for change in changes:
+        offer_interpreter_lock()
         key = state_keys.property_key(twin_id, change.section, change.path)
         previous = state.get(key)
         if change.kind is Action.DELETE:
@@ -383,6 +386,7 @@ def changes_work(operation: Changing, authors: int) -> int:
     """Returns the cost of an operation's changes."""
     work = 0
     for change in operation.changes:
+        offer_interpreter_lock()
         work += _CHANGE_WORK + rules_work(change.path, authors)
         if isinstance(change.value, _CONTAINERS):
             work += _ITEM_WORK * _count_items(change.value)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations import evidence, governance, identities, nodes
 from twinledger.consortium.operations.kind import OperationKind, optional
 from twinledger.ledger.errors import Code, LedgerError, invariant
@@ -101,6 +102,7 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
     Raises:
         LedgerError: UNKNOWN_OPERATION, or the code that the kind's own checks raise.
     """
+    offer_interpreter_lock()
     field = message.WhichOneof("kind")
     if field is None:
         raise LedgerError(Code.UNKNOWN_OPERATION)

@@ -236,9 +236,10 @@ def test_a_signature_error_keeps_no_context_and_no_traceback():
     assert (read.error.__context__, read.error.__traceback__) == (None, None)
 
 
-def test_a_transaction_takes_no_more_memory_than_is_counted():
+@pytest.mark.parametrize(("lists", "changes"), [(50_000, 1), (0, 2_000)])
+def test_a_transaction_takes_no_more_memory_than_is_counted(lists: int, changes: int):
     chain = Chain()
-    raw = chain.sign(update("pump", set_("nothing", [[] for _ in range(50_000)])))
+    raw = chain.sign(update("pump", *[set_("ab", [[] for _ in range(lists)])] * changes))
     tracemalloc.start()
     try:
         read = prepare(raw, chain.genesis.limits, chain.genesis.chain_id)
