@@ -37,7 +37,7 @@ TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
 """The largest transaction that any consortium can permit."""
 
 BUSY_CALLS: Final = 4
-"""With this many submissions at once a client opens a stream."""
+"""With this many submissions at once a client uses a stream. Fewer each make their own call."""
 
 SLOW_SECONDS: Final = 1.0
 """How long a call waits for its answer without a timer of its own."""
@@ -222,11 +222,11 @@ class SharedStreams:
         self._running: dict[asyncio.Task[None], _Stream] = {}
 
     def send(self, node: RemoteNode, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed | None:
-        """Queues a transaction for `node`; returns None if it needs a call of its own instead."""
+        """Queues a transaction for `node`; returns None if the client is not busy."""
+        if self.calls < BUSY_CALLS:
+            return None
         stream = self._newest.get(node.address)
         if stream is None or stream.has_ended or stream.node is not node:
-            if self.calls < BUSY_CALLS:
-                return None
             stream = self._newest[node.address] = _Stream(node)
             task = asyncio.create_task(stream.run())
             self._running[task] = stream

@@ -112,7 +112,7 @@ class Sender:
         try:
             if refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX:
                 node = session.nodes.current
-                streamed = session.streams.send(node, transaction.raw, wait.to_message())
+                streamed = self._stream(node, transaction, wait)
             if streamed is not None:
                 transaction.deliveries.begin()
                 await streamed.woken
@@ -176,15 +176,23 @@ class Sender:
         self, node: RemoteNode, transaction: SignedTransaction, wait: Wait, seconds: float
     ) -> ledger_service_pb2.TransactionStatus:
         """Submits a transaction to one node: over its stream if the client is busy."""
-        raw, wait_for = transaction.raw, wait.to_message()
-        streamed = self._session.streams.send(node, raw, wait_for)
+        streamed = self._stream(node, transaction, wait)
         if streamed is None:
+            raw, wait_for = transaction.raw, wait.to_message()
             request = ledger_service_pb2.SubmitRequest(transaction=raw, wait_for=wait_for)
             return (await node.ledger.Submit(request, timeout=seconds)).status
         try:
             return await streamed.status(seconds)
         finally:
             streamed.forget()
+
+    def _stream(
+        self, node: RemoteNode, transaction: SignedTransaction, wait: Wait
+    ) -> Streamed | None:
+        """Queues a transaction on the node's stream; returns None if it needs a call of its own."""
+        if transaction.deliveries.may_end_keys:
+            return None  # its effect could make the node close the stream before it answers
+        return self._session.streams.send(node, transaction.raw, wait.to_message())
 
     def _taken(self, status: TransactionStatus, node: RemoteNode) -> TransactionStatus:
         """Notes the height of a node's answer and returns the answer, or raises `Rejected`."""

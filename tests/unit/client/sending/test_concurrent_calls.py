@@ -203,13 +203,24 @@ async def test_a_call_that_is_cancelled_early_is_never_sent(
 
 
 @looped
-async def test_an_idle_client_closes_its_stream(node: FakeNode, identity: Identity):
+async def test_a_client_that_is_no_longer_busy_leaves_its_stream(
+    node: FakeNode, identity: Identity
+):
     async with connected(node, identity=identity) as ledger:
         await updates(ledger, 10)
-        await until(lambda: not ledger._session.streams._running)
-        messages = len(node.messages)
         await ledger.submit(UPDATE)
-    assert len(node.messages) == messages
+        await until(lambda: not ledger._session.streams._running)
+    assert node.messages == [10]
+
+
+@pytest.mark.usefixtures("always_busy")
+@looped
+async def test_a_transaction_that_may_end_the_callers_key_has_a_call_of_its_own(
+    node: FakeNode, identity: Identity
+):
+    async with connected(node, identity=identity) as ledger:
+        await ledger.identities.revoke(identity.name)
+    assert not node.messages
 
 
 @pytest.mark.usefixtures("always_busy")
