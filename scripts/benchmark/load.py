@@ -28,7 +28,7 @@ class Load:
 
     Attributes:
         in_flight: The most requests in flight.
-        seconds: How long requests are sent.
+        seconds: How long requests fall due. Those that are late are sent all the same.
         rate: The requests a second of an open loop; None for a closed loop.
     """
 
@@ -77,9 +77,9 @@ class Run:
 
     def next_due(self) -> float | None:
         """Returns the time at which the next request is due; None once the run is over."""
-        now, rate = self._clock(), self.load.rate
-        due = now if rate is None else self._started + self._next / rate
-        over = self._next >= self._count or max(now, due) >= self._started + self.load.seconds
+        rate = self.load.rate
+        due = self._clock() if rate is None else self._started + self._next / rate
+        over = self._next >= self._count or due >= self._started + self.load.seconds
         return None if over else due
 
     def take(self) -> int:

@@ -23,7 +23,7 @@ _OTHERS: Final = {"etcd": (1, 256), "etcd-lean": (1, 256, 1024), "cometbft": (1,
 """The workloads of the other systems, and their requests in flight."""
 PARTS: Final = (*_OTHERS, *KINDS, "catch-up", "growth")
 
-_IN_OPEN_LOOPS: Final = ("etcd", "cometbft", "stream", "submit")
+_IN_OPEN_LOOPS: Final = (*_OTHERS, "stream", "submit")
 _OPEN_PERCENT: Final = (20, 50, 75, 90, 120)
 _UPDATES_IN_FLIGHT_MAX: Final = 2_048
 

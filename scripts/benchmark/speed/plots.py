@@ -16,7 +16,8 @@ _LINES: Final = {
     "stream": ("twinledger, stream", _DATA, "o"),
     "submit": ("twinledger, Submit", "#4299d6", "s"),
     "etcd": ("etcd", _INK, "^"),
-    "cometbft": ("CometBFT", "#8b9893", "D"),
+    "etcd-lean": ("etcd, lean client", _GREY, "v"),
+    "cometbft": ("CometBFT", "#b7c2bd", "D"),
 }
 """The label, colour and marker of each workload that is drawn."""
 _STYLE: Final[dict[Any, Any]] = {
@@ -24,6 +25,7 @@ _STYLE: Final[dict[Any, Any]] = {
     "svg.hashsalt": "twinledger",  # so that equal results give equal files
     "font.sans-serif": ["Roboto", "Helvetica", "Arial", "DejaVu Sans"],
     "font.size": 9,
+    "figure.constrained_layout.wspace": 0.05,
     "text.color": _INK,
     "axes.edgecolor": "#c3cdc9",
     "axes.labelcolor": _GREY,

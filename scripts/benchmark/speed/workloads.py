@@ -108,7 +108,7 @@ def _watched(nodes: Consortium) -> Workload:
 
 
 KINDS: Final = {
-    "stream": Kind(_streamed()),
+    "stream": Kind(_streamed(), (256, 1024)),
     "groups": Kind(_groups, (256, 1024)),
     "sdk": Kind(_sdk, (1, 256)),
     "submit": Kind(lambda nodes: ledger.submitted(nodes.client), (1, 256)),

@@ -33,14 +33,15 @@ def test_an_open_loop_counts_a_stall_for_every_request_that_was_due_meanwhile():
     assert latencies_when_the_first_call_stalls(rate=None) == (0.0, 0.0, 0.0, 4.0)
 
 
-def test_an_open_loop_hands_out_no_request_early_and_none_after_its_end():
+def test_an_open_loop_hands_out_no_request_early_and_drops_no_late_one():
     clock = Clock()
     run = Run(Load(in_flight=99, seconds=2, rate=2.0), clock=clock)
     clock.now += 0.75
     assert run.take_due(99) == {0: 100.0, 1: 100.5}
     clock.now += 1.0
     assert run.take_due(1) == {2: 101.0}
-    clock.now += 0.25
+    clock.now += 9.0
+    assert run.take_due(99) == {3: 101.5}
     assert run.next_due() is None
 
 
