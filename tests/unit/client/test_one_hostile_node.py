@@ -424,6 +424,7 @@ class Muddling(FakeNode):
     def SubmitStream(self, request_iterator: Any, context: Any) -> Iterator[Any]:  # noqa: N802
         for response in super().SubmitStream(request_iterator, context):
             yield pb.SubmitStreamResponse(results=self.muddle(list(response.results)))
+            return  # or the client would wait for the missing answers until the node is late
 
 
 def moved(by: int) -> Callable[[list[pb.SubmitResult]], list[pb.SubmitResult]]:

@@ -47,7 +47,7 @@ CHECK_SECONDS: Final = 0.1
 
 
 class Streamed:
-    """One attempt to submit a transaction over a stream. Its caller must `forget` it in the end.
+    """One attempt to submit a transaction over a stream. It ends with `status` or `forget`.
 
     Attributes:
         answer: The node's result or the stream's failure, once there is one.
@@ -85,6 +85,8 @@ class Streamed:
         except TimeoutError:
             detail = f"{self.stream.node.address}: Deadline Exceeded"
             raise LedgerError(Code.CONNECTION_LOST, detail) from None
+        finally:
+            self.forget()
         if isinstance(self.answer, LedgerError):
             raise self.answer
         if self.answer.HasField("error"):
@@ -221,10 +223,13 @@ class SharedStreams:
         self._newest: dict[str, _Stream] = {}
         self._running: dict[asyncio.Task[None], _Stream] = {}
 
-    def send(self, node: RemoteNode, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed | None:
-        """Queues a transaction for `node`; returns None if the client is not busy."""
-        if self.calls < BUSY_CALLS:
-            return None
+    @property
+    def is_busy(self) -> bool:
+        """Whether so many submissions are running that they should share streams."""
+        return self.calls >= BUSY_CALLS
+
+    def send(self, node: RemoteNode, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed:
+        """Queues a transaction for `node`, and opens a stream to it if there is none."""
         stream = self._newest.get(node.address)
         if stream is None or stream.has_ended or stream.node is not node:
             stream = self._newest[node.address] = _Stream(node)

@@ -97,7 +97,8 @@ class Sender:
             wait: The stage to wait for.
             timeout_seconds: How long to try.
             prove_receipt: Proves the receipt; None to trust the node.
-            refused: A node that has already refused it, with the reason; other nodes are asked.
+            refused: A node that has refused it in a pipeline, with the reason. Other nodes are
+                asked, over streams, since such refusals seldom come alone.
 
         Raises:
             NoEffect: it is in a block but had no effect, or it has expired and is in none.
@@ -110,10 +111,10 @@ class Sender:
         session.streams.calls += 1
         transaction.deliveries.start_trying()
         try:
-            if refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX:
+            is_plain = refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX
+            if is_plain and self._shares_stream(transaction):
                 node = session.nodes.current
-                streamed = self._stream(node, transaction, wait)
-            if streamed is not None:
+                streamed = session.streams.send(node, transaction.raw, wait.to_message())
                 transaction.deliveries.begin()
                 await streamed.woken
                 if isinstance(answer := streamed.answer, ledger_service_pb2.SubmitResult):
@@ -144,14 +145,22 @@ class Sender:
         refused: tuple[RemoteNode, LedgerError] | None,
         streamed: Streamed | None,
     ) -> TransactionStatus:
+        raw = transaction.raw
+
         async def attempt(
             node: RemoteNode, seconds: float, begun: Streamed | None = None
         ) -> TransactionStatus:
             with transaction.delivery(node.address, is_counted=begun is not None):
-                if begun is None:
-                    message = await self._send(node, transaction, wait, seconds)
-                else:
+                if begun is not None:
                     message = await begun.status(seconds)
+                elif refused or self._shares_stream(transaction):
+                    streams = self._session.streams
+                    message = await streams.send(node, raw, wait.to_message()).status(seconds)
+                else:
+                    request = ledger_service_pb2.SubmitRequest(
+                        transaction=raw, wait_for=wait.to_message()
+                    )
+                    message = (await node.ledger.Submit(request, timeout=seconds)).status
             status = status_of(transaction, message, wait)
             if prove_receipt is not None:
                 status = await prove_receipt(status, seconds)
@@ -172,27 +181,9 @@ class Sender:
                 transaction.deliveries.leave_open()
             raise
 
-    async def _send(
-        self, node: RemoteNode, transaction: SignedTransaction, wait: Wait, seconds: float
-    ) -> ledger_service_pb2.TransactionStatus:
-        """Submits a transaction to one node: over its stream if the client is busy."""
-        streamed = self._stream(node, transaction, wait)
-        if streamed is None:
-            raw, wait_for = transaction.raw, wait.to_message()
-            request = ledger_service_pb2.SubmitRequest(transaction=raw, wait_for=wait_for)
-            return (await node.ledger.Submit(request, timeout=seconds)).status
-        try:
-            return await streamed.status(seconds)
-        finally:
-            streamed.forget()
-
-    def _stream(
-        self, node: RemoteNode, transaction: SignedTransaction, wait: Wait
-    ) -> Streamed | None:
-        """Queues a transaction on the node's stream; returns None if it needs a call of its own."""
-        if transaction.deliveries.may_end_keys:
-            return None  # its effect could make the node close the stream before it answers
-        return self._session.streams.send(node, transaction.raw, wait.to_message())
+    def _shares_stream(self, transaction: SignedTransaction) -> bool:
+        # A node closes the streams of a caller whose key has ended, before it answers on them.
+        return self._session.streams.is_busy and not transaction.deliveries.may_end_keys
 
     def _taken(self, status: TransactionStatus, node: RemoteNode) -> TransactionStatus:
         """Notes the height of a node's answer and returns the answer, or raises `Rejected`."""
