@@ -81,9 +81,6 @@ class Event:
         self.subject = subject
         self.version = version
 
-    def __reduce__(self) -> tuple[type[Event], tuple[EventKind, str, int]]:
-        return Event, (self.kind, self.subject, self.version)
-
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
