@@ -24,9 +24,9 @@ from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers import consensus_wire
-from twinledger.node.peers.announcing import Announcer
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
 from twinledger.node.peers.dialling import Dialling, Endpoint
+from twinledger.node.peers.holding import Holding
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.v1.peer_service_pb2 import (
     DESCRIPTOR,
@@ -140,11 +140,11 @@ class Peer:
     """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
     _diagnosis: "asyncio.Task[None] | None" = None
-    announcer: Announcer = field(init=False)
+    holding: Holding = field(init=False)
 
     def __post_init__(self) -> None:
-        """Puts the announcer in front of the queue."""
-        self.announcer = Announcer(self._enqueue)
+        """Has messages that can wait held back before the queue."""
+        self.holding = Holding(self._enqueue)
 
     @property
     def address(self) -> str:
@@ -157,7 +157,7 @@ class Peer:
 
     def send(self, message: Message) -> None:
         """Queues a message, or drops it if the queue is full."""
-        self.announcer.send(message)
+        self.holding.send(message)
 
     def _enqueue(self, message: Message) -> None:
         wire = consensus_wire.encode(message)
@@ -478,7 +478,7 @@ class Peer:
     def _disconnect(self) -> None:
         """Drops everything queued: it would be stale by the time the peer is back."""
         self.connected = False
-        self.announcer.drop()
+        self.holding.reset()
         self._queue.clear()
         self._cosignatures.clear()
         self._asks = self._hurries = False
@@ -510,7 +510,7 @@ class Transport:
     def announce_at_once(self) -> None:
         """Holds back no commit from any peer for a while: a certificate needs them to execute."""
         for peer in self.peers.values():
-            peer.announcer.hurry()
+            peer.holding.hurry()
 
     def round_trips(self) -> dict[NodeId, float]:
         """Returns how many seconds a message takes to each connected node and back.
