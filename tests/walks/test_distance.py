@@ -76,3 +76,21 @@ def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world)
             assert round_trips(world, world.write(ledger)) <= 6 + timeout
         world.start(leader)
         world.check()
+
+
+def test_busy_near_nodes_hold_nothing_back_from_a_caller_who_waits_for_it() -> None:
+    """A plain write takes three of these units, a held commit five more, and a pause fifty."""
+
+    def after_other_writes(world: SimulatedWorld, work: Awaitable[object]) -> float:
+        world.run(asyncio.sleep(2))  # nobody hurries any more
+        for _ in range(3):
+            world.run(world.write(leader))
+        return round_trips(world, work)
+
+    with simulated(round_trip_s=0.004, tick_ms=20) as world:
+        world.check()
+        with world.connected(world.leader) as leader, world.connected(world.follower) as follower:
+            assert after_other_writes(world, world.write(follower)) < 5.5
+            assert after_other_writes(world, world.write(leader, certified=True)) < 6.5
+            assert after_other_writes(world, leader.twins.get(TWIN)) < 3.5
+            assert after_other_writes(world, follower.linearize()) < 5.5
