@@ -181,6 +181,7 @@ class KindTable:
         self.by_prefix = {kind.prefix: kind for kind in kinds}
         self.by_leaf_prefix: dict[bytes, TwinLeafKind] = {}
         self.indexes = {index.tag: index for kind in kinds for index in kind.indexes}
+        self.indexed_prefixes = tuple([kind.prefix for kind in kinds if kind.indexes])
         invariant(len(self.by_prefix) == len(kinds), "two state kinds have one prefix")
         invariant(all(_first_segment(p) == p for p in self.by_prefix), "a prefix is one segment")
         tags = [index.tag for kind in kinds for index in kind.indexes if len(index.tag) == 1]

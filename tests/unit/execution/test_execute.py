@@ -32,7 +32,7 @@ from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.trees.state_tree_page import (
     EMPTY_PAGE,
-    hash_at,
+    page_hash,
     page_key,
 )
 from twinledger.v1.transaction_pb2 import SignedTransaction
@@ -254,7 +254,7 @@ def test_the_state_root_is_that_of_the_state_whatever_led_to_it(chain: Chain):
     chain.append(chain.sign(create("a", set_("x", 1), set_("y", 2)), create("b")))
     chain.append(chain.sign(update("a", delete("x")), relate("a", "feeds", "b")))
     assert chain.newest.header.state_root == naive_whole_root(chain.state.leaves)
-    stored = {key: hash_at(page, 1) for key, page in chain.state.pages.items()}
+    stored = {key: page_hash(page) for key, page in chain.state.pages.items()}
     assert stored[page_key(2, b"")] == chain.newest.header.state_root
 
 

@@ -24,7 +24,6 @@ from twinledger.ledger.trees.state_tree_page import (
     path_of,
     replace_slots,
     split_page_key,
-    subtree_at,
 )
 
 keys = st.integers(0, 40).map(lambda n: b"key/%d" % n)
@@ -88,8 +87,7 @@ def test_the_tree_consists_of_the_pages_that_are_neither_stale_nor_replaced(
 def reachable(tree: MemoryPages, branch: Branch, prefix: bytes) -> set[PageKey]:
     key = page_key(branch.height, prefix)
     matching = {key}
-    for slot in range(16):
-        below = subtree_at(tree.pages[key], slot)
+    for slot, below in enumerate(tree.pages[key][16:]):
         if len(below) == BRANCH_SIZE:
             matching |= reachable(
                 tree, Branch(below[:32], int.from_bytes(below[32:], "big")), prefix + b"%x" % slot

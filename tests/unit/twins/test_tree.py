@@ -23,7 +23,6 @@ from twinledger.ledger.trees.state_tree_page import (
     Branch,
     PageKey,
     page_key,
-    subtree_at,
 )
 from twinledger.twins import state_keys
 from twinledger.twins.reading import load_twin
@@ -52,8 +51,7 @@ def reachable(tree: TwinPages, branch: Branch, prefix: bytes = b"") -> set[PageK
         return set()
     key = page_key(branch.height, prefix, b"pump")
     keys_seen = {key}
-    for slot in range(16):
-        below = subtree_at(tree.pages[key], slot)
+    for slot, below in enumerate(tree.pages[key][16:]):
         if len(below) == BRANCH_SIZE:
             branch = Branch(below[:32], int.from_bytes(below[32:], "big"))
             keys_seen |= reachable(tree, branch, prefix + b"%x" % slot)

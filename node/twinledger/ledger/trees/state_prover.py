@@ -7,19 +7,16 @@ from twinledger.ledger.trees.state_tree import PageReader, load_page, slot_of
 from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY,
+    INNER_SIZE,
     LEVELS,
     NO_LEAVES,
     WIDTH,
     Branch,
     Page,
     Subtree,
-    has_many_leaves,
-    hash_at,
     leaf_path,
-    lone_leaf,
     page_key,
     path_of,
-    subtree_at,
 )
 
 
@@ -54,11 +51,12 @@ def prove_path(reader: PageReader, root: Branch, path: bytes, tree: bytes = b"")
 def _descend(page: Page, slot: int, siblings: list[bytes]) -> Subtree:
     """Returns the subtree in a page's slot, or the one at which the branch ends inside the page."""
     for level in range(LEVELS):
-        node = (WIDTH + slot) >> (LEVELS - level)
-        if not has_many_leaves(page, node):
-            return lone_leaf(page, node)
-        siblings.append(hash_at(page, (WIDTH + slot) >> (LEVELS - level - 1) ^ 1))
-    return subtree_at(page, slot)
+        subtree = page[(WIDTH + slot) >> (LEVELS - level)]
+        if len(subtree) != INNER_SIZE:
+            return subtree
+        sibling = page[(WIDTH + slot) >> (LEVELS - level - 1) ^ 1]
+        siblings.append(sibling[:32] or EMPTY)
+    return page[WIDTH + slot]
 
 
 def _ended(subtree: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:

@@ -21,6 +21,7 @@ from twinledger.ledger.trees.state_tree_page import (
     EMPTY,
     EMPTY_PAGE,
     HEIGHT_SIZE,
+    INNER_SIZE,
     NO_LEAVES,
     WIDTH,
     Branch,
@@ -28,16 +29,13 @@ from twinledger.ledger.trees.state_tree_page import (
     PageKey,
     Subtree,
     describe_page,
-    has_many_leaves,
-    hash_at,
     hash_value,
     leaf_path,
-    lone_leaf,
     make_leaf,
+    page_hash,
     page_key,
     path_of,
     replace_slots,
-    subtree_at,
 )
 
 _DIGITS: Final = tuple([b"%x" % slot for slot in range(WIDTH)])
@@ -105,7 +103,7 @@ def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
         LedgerError: DATA_DAMAGED.
     """
     page = reader.tree_page(key)
-    if hash_at(page, 1) != expected:
+    if page_hash(page) != expected:
         raise LedgerError(Code.DATA_DAMAGED, f"{describe_page(key)} has unexpected content")
     return page
 
@@ -141,7 +139,7 @@ class PageWriter:
         key = height.to_bytes(HEIGHT_SIZE, "big") + position
         previous = EMPTY_PAGE if root == EMPTY else load_page(self._reader, key, root)
         page = self._changed(previous, changes, position, 0)
-        new_root = hash_at(page, 1)
+        new_root = page_hash(page)
         if new_root != root:
             if root != EMPTY:
                 self.stale.append(key)
@@ -157,11 +155,17 @@ class PageWriter:
             previous = load_page(self._reader, key, parent.hash)
             self.stale.append(key)
         page = self.pages[self._height + b"\0"] = self._changed(previous, changes, b"\0", 0)
-        return TreeUpdate(hash_at(page, 1), self.pages, tuple(self.stale))
+        return TreeUpdate(page_hash(page), self.pages, tuple(self.stale))
 
     def _changed(self, page: Page, changes: list[Change], position: bytes, digit: int) -> Page:
         """Returns a page after changes below it; collects the changed pages below it."""
         offer_interpreter_lock()
+        if len(changes) == 1:  # as in most pages of most blocks
+            slot = slot_of(changes[0][0], digit)
+            subtree = self._subtree(
+                page[WIDTH + slot], changes, position + _DIGITS[slot], digit + 1
+            )
+            return replace_slots(page, {slot: subtree})
         groups: dict[int, list[Change]] = {}
         for change in changes:
             slot = slot_of(change[0], digit)
@@ -171,7 +175,7 @@ class PageWriter:
                 groups[slot] = [change]
         below: dict[int, Subtree] = {}
         for slot, group in groups.items():
-            previous = subtree_at(page, slot)
+            previous = page[WIDTH + slot]
             below[slot] = self._subtree(previous, group, position + _DIGITS[slot], digit + 1)
         return replace_slots(page, below)
 
@@ -182,7 +186,7 @@ class PageWriter:
         if len(previous) == BRANCH_SIZE:
             key, expected = previous[32:] + position, previous[:32]
             page = self._changed(load_page(self._reader, key, expected), changes, position, digit)
-            if hash_at(page, 1) == expected:
+            if page_hash(page) == expected:
                 return previous
             self.stale.append(key)
         else:
@@ -191,10 +195,10 @@ class PageWriter:
             if len(changes) == 1:
                 return changes[0][1]
             page = self._changed(EMPTY_PAGE, changes, position, digit)
-        if not has_many_leaves(page, 1):
-            return lone_leaf(page, 1)  # it is stored in the page above
+        if len(page[1]) != INNER_SIZE:
+            return page[1]  # it has at most one leaf, so it is stored in the page above
         self.pages[self._height + position] = page
-        return hash_at(page, 1) + self._height
+        return page[1] + self._height
 
 
 def _keep_leaf(leaf: Subtree, changes: list[Change]) -> None:

@@ -22,7 +22,7 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
-from twinledger.ledger.trees.state_tree_page import encode_page, hash_at, page_key
+from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
 from twinledger.storage.chain.newest import NewestState
 from twinledger.storage.chain.parent_state import ParentState
@@ -48,6 +48,7 @@ from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View, folder_exists
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged
 from twinledger.storage.log.store import LogStore
+from twinledger.twins import state_kinds
 
 WRITE_BUFFER_BYTES: Final = 16 << 20
 """LevelDB rewrites much of the chain after each full buffer. The disk reserve covers two."""
@@ -313,7 +314,7 @@ class ChainStore(ChainReader):
     def _check_trees(self, height: int) -> None:
         """Checks the tops of both trees against the newest header. Reads check the rest."""
         raw = self.header_bytes(height)
-        if hash_at(self.tree_page(page_key(height, b"")), 1) != self.header(height).state_root:
+        if page_hash(self.tree_page(page_key(height, b""))) != self.header(height).state_root:
             raise damaged(f"The state tree is not that of height {height}", REBUILD_CHAIN)
         if self.trees.history_hash(SubtreeId(0, height)) != leaf_hash(raw):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
@@ -327,9 +328,11 @@ def _tree_and_index_changes(parent: ParentState, execution: Execution) -> list[C
         (PAGE_PREFIX + key, encode_page(page)) for key, page in tree.pages.items()
     ]
     stale = [PAGE_PREFIX + key for key in tree.stale]
+    indexed = state_kinds.TABLE.indexed_prefixes
     for key, value in execution.writes.items():
         previous = parent.get(key)
-        changes += index_changes(key, previous, value)
+        if key.startswith(indexed):
+            changes += index_changes(key, previous, value)
         if previous is not None and previous != value:
             stale.append(replaced_key(key, height))
             changes.append((stale[-1], previous))

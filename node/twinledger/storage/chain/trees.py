@@ -34,7 +34,7 @@ from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 UPPER_DIGITS: Final = 4
 """The state tree's pages with at most this many digits are upper pages: 69,905 at the most."""
 MAX_LOWER_PAGES: Final = 24_576
-"""A page takes 1 to 2 KiB."""
+"""A page takes 0.5 to 3.5 KiB."""
 _UPPER_KEY_SIZE: Final = HEIGHT_SIZE + 1 + UPPER_DIGITS
 _LAST_HEIGHT: Final = 2**64 - 1
 
