@@ -116,11 +116,15 @@ def _refuse_floats(files: list[str]) -> None:
 
 
 def _compile(files: list[str], headers: list[str]) -> Path:
+    """Compiles the files in two halves at once: for each alone, the headers would cost as much."""
     options = [*_C_OPTIONS, *(f"-I{folder}" for folder in headers)]
-    files.sort(key=lambda file: -Path(file).stat().st_size)
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-        list(pool.map(lambda file: _run_compiler(*options, "-c", file, "-o", f"{file}.o"), files))
-    _run_compiler(*_LINK_OPTIONS, *(f"{file}.o" for file in files), "-o", "library")
+    files = sorted(files, key=lambda file: Path(file).stat().st_size)
+    halves = {"first.c": files[::2], "second.c": files[1::2]}
+    for half, parts in halves.items():
+        Path(half).write_text("".join(f'#include "{part}"\n' for part in parts))
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda half: _run_compiler(*options, "-c", half, "-o", f"{half}.o"), halves))
+    _run_compiler(*_LINK_OPTIONS, *(f"{half}.o" for half in halves), "-o", "library")
     return Path("library")
 
 
