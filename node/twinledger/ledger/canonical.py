@@ -24,6 +24,7 @@ from librt.strings import (
     write_i64_be,
 )
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.errors import Code, LedgerError, invariant
 
 MAX_DEPTH: Final = 16
@@ -168,6 +169,7 @@ def _write_container(out: BytesWriter, value: Any, depth: int) -> None:
     if not value:  # per byte on the wire, empty ones would be the slowest input
         out.write(_EMPTY_LIST if kind is list else _EMPTY_MAP)
         return
+    offer_interpreter_lock()
     out.append(_LIST if kind is list else _MAP)
     write_i32_be(out, len(value))
     if kind is list:
@@ -312,6 +314,8 @@ class _Reader:
         if depth >= MAX_DEPTH:
             raise LedgerError(Code.MALFORMED, f"more than {MAX_DEPTH} lists and maps nest")
         signed: int = read_i32_be(self.raw, self._skip(4))
+        if signed:
+            offer_interpreter_lock()
         return signed & 0xFFFF_FFFF
 
     def _list(self, depth: int) -> list[Any]:

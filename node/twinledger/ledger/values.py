@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import value_pb2
 
-MAX_KEY_BYTES = 128
+MAX_KEY_BYTES: Final = 128
 
 
 def from_wire(value: value_pb2.Value, limits: Limits) -> CanonicalValue:
@@ -24,6 +25,7 @@ def from_wire(value: value_pb2.Value, limits: Limits) -> CanonicalValue:
 
 
 def _read(value: value_pb2.Value, depth_left: int) -> CanonicalValue:
+    offer_interpreter_lock()
     kind = value.WhichOneof("kind")
     if kind is None:
         raise LedgerError(Code.BAD_VALUE, "no kind is set")
@@ -67,7 +69,7 @@ def _check_depth(depth_left: int) -> None:
         raise LedgerError(Code.VALUE_TOO_DEEP)
 
 
-_READERS: dict[str, Callable[[value_pb2.Value, int], CanonicalValue]] = {
+_READERS: Final[dict[str, Callable[[value_pb2.Value, int], CanonicalValue]]] = {
     "null_value": _read_null,
     "bool_value": lambda value, _depth_left: value.bool_value,
     "int_value": lambda value, _depth_left: value.int_value,
@@ -94,6 +96,7 @@ def to_wire(value: object) -> value_pb2.Value:
 
 
 def _write(value: object) -> value_pb2.Value:
+    offer_interpreter_lock()
     writer = _WRITERS.get(type(value))
     if writer is None:
         raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} is no kind of value")
@@ -113,7 +116,7 @@ def _write_map(entries: dict[str, Any]) -> value_pb2.Value:
     )
 
 
-_WRITERS: dict[type, Callable[[Any], value_pb2.Value]] = {
+_WRITERS: Final[dict[type, Callable[[Any], value_pb2.Value]]] = {
     type(None): lambda _value: value_pb2.Value(null_value=True),
     bool: lambda value: value_pb2.Value(bool_value=value),
     int: lambda value: value_pb2.Value(int_value=value),

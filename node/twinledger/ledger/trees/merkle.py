@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from hashlib import sha256
 
+from twinledger.compiled import offer_interpreter_lock
+
 EMPTY_ROOT = sha256(b"").digest()
 
 
 def leaf_hash(leaf: bytes) -> bytes:
     """Returns the hash of one leaf: SHA-256 of 0x00 and the leaf's bytes."""
+    offer_interpreter_lock()
     return sha256(b"\x00" + leaf).digest()
 
 
@@ -28,6 +31,7 @@ def tree_hash(leaves: Iterable[bytes]) -> bytes:
     if not level:
         return EMPTY_ROOT
     while len(level) > 1:
+        offer_interpreter_lock()
         paired = [
             node_hash(left, right) for left, right in zip(level[::2], level[1::2], strict=False)
         ]

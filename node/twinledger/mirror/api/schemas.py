@@ -16,6 +16,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 from twinledger.client.records.receipts import Cursor, TransactionReceipt
+from twinledger.compiled.declarations import as_declared
 from twinledger.consortium.members import Member
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.ledger import json_form
@@ -72,9 +73,11 @@ _MESSAGE_SCALARS: Final[dict[int, type]] = {
 _ATTRIBUTE: Final = re.compile(r"^    (\w+): (.+(?:\n {8}.+)*)", re.MULTILINE)
 
 
-def schema_of(kind: Any) -> Schema:
+def schema_of(kind: Any) -> Schema:  # noqa: PLR0911 - one for each form of annotation
     """Returns the schema of what `to_json` makes of a type; raises TypeError if it has none."""
     origin, arguments = get_origin(kind), get_args(kind)
+    if origin is Final:
+        return schema_of(arguments[0])
     if origin in (Union, UnionType):
         return _union(arguments)
     if origin in (dict, Mapping):
@@ -129,8 +132,9 @@ def _named(name: str, source: Any, derive: Callable[[Any], Schema]) -> Schema:
 
 
 def _record(kind: type) -> Schema:
+    declared = as_declared(kind)
     # The values of lists and maps are named in quotes, and mean nothing in the record's module.
-    hints = get_type_hints(kind, localns={"_List": list, "_Map": dict, "Timestamp": Timestamp})
+    hints = get_type_hints(declared, localns={"_List": list, "_Map": dict, "Timestamp": Timestamp})
     fields = _OWN_FIELDS.get(kind) or {
         field.name: hints[field.name]
         for field in dataclasses.fields(kind)
@@ -138,7 +142,7 @@ def _record(kind: type) -> Schema:
     }
     described = {
         name: " ".join(text.split())
-        for base in reversed(kind.__mro__[:-1])
+        for base in reversed(declared.__mro__[:-1])
         for name, text in _ATTRIBUTE.findall(inspect.getdoc(base) or "")
     }
     properties = {
@@ -148,7 +152,7 @@ def _record(kind: type) -> Schema:
     }
     return {
         "type": "object",
-        "description": (inspect.getdoc(kind) or "").partition("\n")[0],
+        "description": (inspect.getdoc(declared) or "").partition("\n")[0],
         "properties": properties,
         "required": list(properties),
     }
