@@ -75,8 +75,8 @@ def folder_bytes(fill: Callable[[Chain], None], pruned: bool) -> int:
             _take_snapshot(chain, pruned)
         finally:
             chain.close()
-        for store in ("log", "chain"):
-            with plyvel.DB(str(folder / store)) as database:
+        for store, compression in (("log", "snappy"), ("chain", None)):  # as a node has them
+            with plyvel.DB(str(folder / store), compression=compression) as database:
                 database.compact_range(start=b"", stop=b"\xff" * 64)
         files = (*folder.glob("*/*.ldb"), *folder.glob("snapshots/**/*"))
         return sum(file.stat().st_size for file in files if file.is_file())

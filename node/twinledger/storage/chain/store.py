@@ -63,7 +63,7 @@ MAX_SNAPSHOTS: Final = 256
 def open_database(path: Path, *, create: bool = False) -> Database:
     """Opens the LevelDB of a chain, as `Database` does.
 
-    It is not compressed: most of it is hashes, and each record is rewritten several times.
+    It is not compressed, because LevelDB rewrites each record several times (decision 0047).
     """
     return Database(
         path,
