@@ -36,8 +36,7 @@ _SWITCH_INTERVAL_S: Final = 0.0005
 """How soon a busy thread yields the interpreter to the event loop. Python's default is 5 ms."""
 
 _GC_THRESHOLDS: Final = 5_000, 2, 40
-"""The objects of most transactions are gone before a collection looks at them, and a young
-collection still takes only a few milliseconds."""
+"""With a few hundred transactions in flight, their objects are gone before a collection is due."""
 
 _CALLS_END_S: Final = 5.0
 """Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""

@@ -29,7 +29,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
-from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.storage.chain.records import Location
@@ -105,6 +105,10 @@ class Submission:
     may have forgotten those that expired before it started.
     """
     _expired: "OrderedDict[TransactionId, None]" = field(default_factory=OrderedDict)
+    _admitting: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held across a turn of the event loop, so that each turn admits one batch of clients, however
+    many streams are open. Longer turns would delay the heartbeats until another leader is elected.
+    """
 
     def __post_init__(self) -> None:
         self._complete_from_us = self.block_time_us
@@ -124,6 +128,9 @@ class Submission:
         """
         try:
             prepared = await self._prepared(raws, caller)
+            if len(raws) > MAX_INLINE:
+                async with self._admitting:
+                    await asyncio.sleep(0)
         finally:
             self.pool.release(caller, sum(reserved))
         block, is_busy = self._next_block(), len(self.pool) > 0

@@ -103,7 +103,6 @@ class Outcomes:
             with self._submission.preparing(raws, self._caller):
                 for begin in range(0, len(raws), ADMITTED_AT_ONCE):
                     await self._admit_piece(min(ADMITTED_AT_ONCE, len(raws) - begin))
-                    await asyncio.sleep(0)
 
     async def admit_always(self) -> None:
         """Submits transactions as they are offered, until it is cancelled."""

@@ -129,6 +129,23 @@ async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(
 
 
 @looped
+async def test_one_turn_of_the_loop_admits_one_batch_however_many_wait(
+    start: Callable[[], Node],
+) -> None:
+    """Four streams made turns of 0.3 s, and the overloaded leader was replaced."""
+    node = start()
+    threads = node.here.submission.preparation.executor = Waiting()
+    batches = asyncio.gather(*(node.batch(5) for _ in range(4)))
+    await asyncio.sleep(0)
+    threads.work()
+    pending = set[int]()
+    while not batches.done():
+        pending.add(len(node.pool))
+        await asyncio.sleep(0)
+    assert pending == {0, 5, 10, 15, 20}
+
+
+@looped
 async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(
     start: Callable[[], Node],
 ) -> None:
