@@ -35,7 +35,7 @@ from twinledger.storage.folder.last_exit import LastExit
 _SWITCH_INTERVAL_S: Final = 0.0005
 """How soon a busy thread yields the interpreter to the event loop. Python's default is 5 ms."""
 
-_GC_THRESHOLDS: Final = 5_000, 2, 40
+_GC_THRESHOLDS: Final = 5_000, 0, 80
 """With a few hundred transactions in flight, their objects are gone before a collection is due."""
 
 _CALLS_END_S: Final = 5.0

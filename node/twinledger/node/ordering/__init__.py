@@ -5,7 +5,8 @@ decides what a transaction does (that is `execution`) and never certifies a bloc
 
 Read in the order that a transaction travels:
 
-1. `submission` admits it, after `preparation` has parsed it and verified its signatures.
+1. `submission` admits it, after `preparation` has parsed it and verified its signatures,
+   unless `locating` finds it on the ledger.
 2. `pool` holds it; `turns` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block whose size `pace` sets.
    `burst` makes it wait while single calls keep arriving.

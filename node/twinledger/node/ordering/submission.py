@@ -6,11 +6,11 @@ receipt, and for a pending one the caller joins those who wait for it.
 """
 
 import asyncio
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from itertools import groupby, repeat
+from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple, cast
 
@@ -28,6 +28,7 @@ from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.locating import Locating, Locations
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
@@ -36,8 +37,7 @@ from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
 ADMITTED_AT_ONCE: Final = 32
-"""Transactions admitted in one turn of the event loop. Each reads the disk, which hands the
-interpreter to a busy thread for up to half a millisecond."""
+"""Transactions admitted in one turn of the event loop, which busy threads stretch fivefold."""
 _REFUSED: Final = Account("refused", "")
 """The account under which transactions that the leader refused are prepared again."""
 _EXPIRED_KEPT: Final = 100_000
@@ -76,6 +76,7 @@ class Waiting:
 Outcome = Settled | Expired | LedgerError
 SubmissionStatus = Settled | Expired | Waiting
 _WAITING: Final = Waiting()
+_Submitted = tuple[TransactionId, SubmissionStatus | Location | LedgerError]
 _Reserved = tuple[Account | None, int]
 """The caller that reserved room for a transaction, and the part that it reserved."""
 
@@ -106,12 +107,14 @@ class Submission:
     """
     _expired: "OrderedDict[TransactionId, None]" = field(default_factory=OrderedDict)
     _admitting: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Held across a turn of the event loop, so that each turn admits one batch of clients, however
+    """Held across a turn of the event loop, so that each admits one piece of a batch, however
     many streams are open. Longer turns would delay the heartbeats until another leader is elected.
     """
+    _locating: Locating = field(init=False)
 
     def __post_init__(self) -> None:
         self._complete_from_us = self.block_time_us
+        self._locating = Locating(self.chain)
 
     def preparing(self, raws: Sequence[bytes], caller: Account) -> AbstractContextManager[None]:
         """Starts preparing transactions ahead of `submit`; unstarted work ends with the context."""
@@ -119,25 +122,22 @@ class Submission:
 
     async def submit(
         self, raws: Sequence[bytes], caller: Account, reserved: Sequence[int] = ()
-    ) -> list[tuple[TransactionId, SubmissionStatus | Location | LedgerError]]:
+    ) -> list[_Submitted]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
         To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
         yields to the event loop. Bytes that do not parse get an empty id. `reserved` holds the
         parts of the pool that the caller has reserved for them, if any; they are released.
         """
+        is_busy = len(self.pool) > 0
+        held = deque(reserved or [0] * len(raws))
         try:
             prepared = await self._prepared(raws, caller)
-            if len(raws) > MAX_INLINE:
-                async with self._admitting:
-                    await asyncio.sleep(0)
+            with self._locating.following() as locations:
+                locations.update(await self._locating.read(_ids(prepared)))
+                statuses = await self._submit_all(prepared, locations, caller, held)
         finally:
-            self.pool.release(caller, sum(reserved))
-        block, is_busy = self._next_block(), len(self.pool) > 0
-        statuses = [
-            self._submit_one(each, block, (caller, part))
-            for each, part in zip(prepared, reserved or repeat(0), strict=False)
-        ]
+            self.pool.release(caller, sum(held))
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             raw
@@ -147,6 +147,29 @@ class Submission:
         if is_busy and len(statuses) == 1 and statuses[0][1] is _WAITING:
             self.proposer.burst.arrived()
         self.proposer.wake()
+        return statuses
+
+    async def _submit_all(
+        self, prepared: Sequence[Prepared], locations: Locations, caller: Account, held: deque[int]
+    ) -> list[_Submitted]:
+        """Admits transactions, some in each turn of the loop, and releases their `held` parts."""
+        statuses = list[_Submitted]()
+        for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
+            if len(prepared) > MAX_INLINE:
+                async with self._admitting:
+                    await asyncio.sleep(0)
+            piece, block = prepared[begin : begin + ADMITTED_AT_ONCE], self._next_block()
+            parts = [held.popleft() for _ in piece]
+            self.pool.release(caller, sum(parts))
+            statuses += [
+                self._submit_one(each, locations, block, (caller, part))
+                for each, part in zip(piece, parts, strict=True)
+            ]
+        # The first may have left the pool meanwhile, before their caller could subscribe.
+        for position, (each, status) in enumerate(statuses):
+            if status is _WAITING and each not in self.pool:
+                unknown = LedgerError(Code.OUTCOME_UNKNOWN, "this node has given up on it")
+                statuses[position] = each, locations.get(each) or self._unordered(each) or unknown
         return statuses
 
     async def take_forwarded(
@@ -169,14 +192,16 @@ class Submission:
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.feed.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
-        block = self._next_block()
-        async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
-            try:
-                transaction = _parsed(item)
-                if self.status(transaction.id) is None:
-                    self._add(transaction, self._check(transaction, block), follower)
-            except LedgerError as error:
-                refusals.append((position, error.with_traceback(None)))
+        with self._locating.following() as locations:
+            locations.update(await self._locating.read(_ids(prepared), of_peer=True))
+            block = self._next_block()
+            async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
+                try:
+                    transaction = _parsed(item)
+                    if (locations.get(transaction.id) or self._unordered(transaction.id)) is None:
+                        self._add(transaction, self._check(transaction, block), follower)
+                except LedgerError as error:
+                    refusals.append((position, error.with_traceback(None)))
         self.preparation.forget(raws[position] for position, _ in refusals)
         self.proposer.wake()
         return refusals
@@ -192,11 +217,12 @@ class Submission:
         event loop.
         """
         # In this order: a transaction leaves the pool after its block was stored.
-        waits = transaction_id in self.pool
-        location = self.chain.location(transaction_id)
-        if location is not None:
-            return location
-        if waits:
+        unordered = self._unordered(transaction_id)
+        return self.chain.location(transaction_id) or unordered
+
+    def _unordered(self, transaction_id: TransactionId) -> Waiting | Expired | None:
+        """Returns the status of a transaction that is in no block."""
+        if transaction_id in self.pool:
             return _WAITING
         return Expired() if transaction_id in self._expired else None
 
@@ -214,6 +240,7 @@ class Submission:
         """Settles the transactions that a block holds, and those that its time has expired."""
         header = execution.header
         self.block_time_us = header.time_us
+        self._locating.executed(header.height, execution.consumed)
         async for pending in in_pieces(self.pool.expired(header.time_us)):
             self._settle(pending, Expired())
         refusals = {refusal.index: refusal for refusal in execution.refusals}
@@ -271,17 +298,20 @@ class Submission:
         return [future.result()[position] for future, position in begun]
 
     def _submit_one(
-        self, prepared: Prepared, block: _NextBlock, reserved: _Reserved
-    ) -> tuple[TransactionId, SubmissionStatus | Location | LedgerError]:
+        self, prepared: Prepared, locations: Locations, block: _NextBlock, reserved: _Reserved
+    ) -> _Submitted:
+        transaction = prepared.transaction
+        if transaction is None or prepared.error is not None:
+            error = cast("LedgerError", prepared.error).with_traceback(None)
+            return transaction.id if transaction else TransactionId(b""), error
         try:
-            transaction = _parsed(prepared)
-            status = self.status(transaction.id)
-            if status is None:
-                status = self._admit(transaction, block, reserved)
-        except LedgerError as error:
-            transaction_id = prepared.transaction.id if prepared.transaction else TransactionId(b"")
-            return transaction_id, error.with_traceback(None)
-        return transaction.id, status
+            status = locations.get(transaction.id) or self._unordered(transaction.id)
+            return transaction.id, status or self._admit(transaction, block, reserved)
+        except LedgerError as refusal:
+            # A block that was stored a moment ago may hold it, and have changed its author's key.
+            return transaction.id, self.chain.location(transaction.id) or refusal.with_traceback(
+                None
+            )
 
     def _admit(
         self, transaction: Transaction, block: _NextBlock, reserved: _Reserved
@@ -365,6 +395,11 @@ def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
                 receipt = Receipt.decode(receipts[index])
                 outcomes[location] = Settled(height, index, time_us, receipt, refusals.get(index))
     return [outcomes[location] for location in locations]
+
+
+def _ids(prepared: Sequence[Prepared]) -> list[TransactionId]:
+    """Returns the ids of the transactions that have passed their checks."""
+    return [each.transaction.id for each in prepared if each.transaction and each.error is None]
 
 
 def _parsed(prepared: Prepared) -> Transaction:

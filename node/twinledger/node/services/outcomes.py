@@ -17,7 +17,6 @@ from typing import Final, Self
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId, id_of
 from twinledger.node.ordering.submission import (
-    ADMITTED_AT_ONCE,
     Outcome,
     Settled,
     Submission,
@@ -41,6 +40,8 @@ _UNREAD: Final = TransactionId(b"")
 _AHEAD: Final = 1000
 _AHEAD_BYTES: Final = 1 << 20
 """The most of one call that is prepared at a time: more would crowd others out of the cache."""
+_TOGETHER: Final = 256
+"""So many are looked up and passed to the proposer together."""
 MESSAGE_PARTS: Final = 600
 """The results and events in one message of a stream: a few milliseconds of rendering."""
 
@@ -97,12 +98,12 @@ class Outcomes:
         """Submits the queued transactions, until none is left."""
         while self._offered:
             raws = self._ahead()
-            if len(raws) == len(self._offered) <= ADMITTED_AT_ONCE:
+            if len(raws) == len(self._offered) <= _TOGETHER:
                 await self._admit_piece(len(raws))
                 continue
             with self._submission.preparing(raws, self._caller):
-                for begin in range(0, len(raws), ADMITTED_AT_ONCE):
-                    await self._admit_piece(min(ADMITTED_AT_ONCE, len(raws) - begin))
+                for begin in range(0, len(raws), _TOGETHER):
+                    await self._admit_piece(min(_TOGETHER, len(raws) - begin))
 
     async def admit_always(self) -> None:
         """Submits transactions as they are offered, until it is cancelled."""

@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from scripts.benchmark.chain import ADMIN, TIME_US, Chain
 from tests.unit.client.looped import looped
 from tests.unit.node.led import BEFORE, ME, Led
@@ -20,9 +22,12 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, sign
+from twinledger.node.ordering import submission as admission
+from twinledger.node.ordering.locating import Locating
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.submission import Expired, Submission, Waiting
 from twinledger.node.ordering.turns import Account
+from twinledger.storage.chain.records import Location
 
 CALLER = Account("a", "a/device")
 
@@ -232,3 +237,41 @@ async def test_nothing_is_kept_of_a_transaction_that_is_not_pending(tmp_path: Pa
         waits = here.transaction("waits")
         await here.submission.submit([waits, b"no transaction"], CALLER)
         assert list(here.submission.preparation._kept) == [waits]
+
+
+@looped
+async def test_a_batch_is_looked_up_beside_the_loop_and_misses_no_block_executed_meanwhile(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else the transaction would wait in the pool for a block that has passed."""
+    with world(tmp_path) as here:
+        raws, loop = [here.transaction(name) for name in "abc"], asyncio.get_running_loop()
+        now_us, read = time.time_ns() // 1000, Locating._read
+
+        async def execute() -> None:
+            (block,) = here.chain.extend([(EntryKind.BLOCK, encode_body(now_us, raws[:1]))])
+            await here.submission.executed(block)
+
+        def overtaken(locating: Locating, ids: Any) -> Any:
+            locations = read(locating, ids)
+            asyncio.run_coroutine_threadsafe(execute(), loop).result(timeout=30)
+            return locations
+
+        monkeypatch.setattr(Locating, "_read", overtaken)
+        statuses = [status for _, status in await here.submission.submit(raws, CALLER)]
+        assert statuses == [Location(1, 0), Waiting(), Waiting()]
+
+
+@looped
+async def test_a_transaction_that_is_executed_while_its_batch_is_admitted_is_not_waited_for(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(admission, "ADMITTED_AT_ONCE", 1)
+    with world(tmp_path) as here:
+        raws = [here.transaction(name) for name in "abcd"]
+        submitting = asyncio.create_task(here.submission.submit(raws, CALLER))
+        while not len(here.node.pool):  # noqa: ASYNC110 - it must see the very next turn
+            await asyncio.sleep(0)
+        body = encode_body(time.time_ns() // 1000, raws[:1])
+        await here.submission.executed(*here.chain.extend([(EntryKind.BLOCK, body)]))
+        assert [status for _, status in await submitting] == [Location(1, 0), *[Waiting()] * 3]

@@ -19,7 +19,7 @@ from twinledger.execution.prepare import prepare
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.node.calls.intake import CallSender
-from twinledger.node.ordering import preparation
+from twinledger.node.ordering import locating, preparation
 from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -130,11 +130,12 @@ async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(
 
 @looped
 async def test_one_turn_of_the_loop_admits_one_batch_however_many_wait(
-    start: Callable[[], Node],
+    start: Callable[[], Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Four streams made turns of 0.3 s, and the overloaded leader was replaced."""
     node = start()
     threads = node.here.submission.preparation.executor = Waiting()
+    monkeypatch.setattr(locating, "MAX_INLINE", 5)  # or the threads would space them by chance
     batches = asyncio.gather(*(node.batch(5) for _ in range(4)))
     await asyncio.sleep(0)
     threads.work()
