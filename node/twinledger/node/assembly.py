@@ -188,6 +188,7 @@ class Parts:
             transport=transport,
             disk=self.threads.disk,
             tick_s=resources.configuration.consensus.tick_ms / 1000,
+            heartbeat_ticks=resources.configuration.consensus.heartbeat_ticks,
             limits=resources.limits,
             callbacks=ReplicaCallbacks(
                 leadership_changed=self._leadership_changed,

@@ -24,6 +24,7 @@ from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
+from twinledger.node.listening.event_loop import EventLoop
 from twinledger.node.logs import JsonFormatter, configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
@@ -124,7 +125,8 @@ def run(
 
 def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
     try:
-        asyncio.run(_run(start))
+        with asyncio.Runner(loop_factory=EventLoop) as runner:
+            runner.run(_run(start))
     except (LedgerError, StorageFailure) as error:
         return _last_exit_of(error)
     except BaseExceptionGroup as group:
@@ -155,7 +157,7 @@ async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
 async def _await_calls() -> None:
     """Lets the tasks of cancelled calls end. gRPC's `stop` returns before they have.
 
-    `asyncio.run` would cancel them a second time, which gRPC logs as a failure.
+    The runner would cancel them a second time, which gRPC logs as a failure.
     """
     if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
         await asyncio.wait(tasks, timeout=_CALLS_END_S)

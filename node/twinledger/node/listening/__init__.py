@@ -4,5 +4,5 @@ It works on sockets and connections. It never looks into a call: that is the job
 
 Read in this order: `ports` (the gRPC servers, and how their credentials change), `connections`
 (which connections are closed, and why), `barring` (the kernel filter for flooding addresses),
-`channelz` (which node floods).
+`channelz` (which node floods). `event_loop` keeps gRPC's events flowing on a busy node.
 """

@@ -103,6 +103,7 @@ class Replica:
     tick_s: float
     limits: Callable[[], Limits]
     callbacks: ReplicaCallbacks
+    heartbeat_ticks: int = 1
     max_hand_over_ticks: int = 150
     committed: asyncio.Queue[Sequence[Entry]] = field(default_factory=asyncio.Queue)
     """Pages for the applier; the core hands out the next after `applied`."""
@@ -309,14 +310,25 @@ class Replica:
         await self._fault
 
     async def _tick(self) -> None:
+        loop = asyncio.get_running_loop()
         while True:
-            # One late tick after a pause, never a burst: a paused node must not count the pause
-            # as silence of the leader many times over.
+            began_s = loop.time()
             await asyncio.sleep(self.tick_s)
             if not self._halted:
-                self.bans.tick(self.core.leader)
-                self.core.tick()
-                self.advance()
+                self.tick(loop.time() - began_s)
+
+    def tick(self, passed_s: float) -> None:
+        """Tells the core that time has passed since the previous tick.
+
+        A late tick counts once: a paused node must not take the pause for silence of the leader.
+        Only a leader makes up for missed ones, as many as lie between two heartbeats. Otherwise a
+        busy event loop would stretch that interval until its followers elect another.
+        """
+        missed = min(int(passed_s / self.tick_s), self.heartbeat_ticks) if self.leads else 0
+        for _ in range(max(1, missed)):
+            self.bans.tick(self.core.leader)
+            self.core.tick()
+        self.advance()
 
     async def _report_round_trips(self) -> None:
         while True:
