@@ -37,7 +37,7 @@ class Draining:
 class EventLoop(asyncio.SelectorEventLoop):
     """asyncio's loop, for a process in which no other loop uses gRPC."""
 
-    def add_reader(self, fd: Any, callback: Any, *args: Any) -> None:
+    def add_reader(self, fd: Any, callback: Any, *args: Any) -> None:  # type: ignore[override]
         """Registers a reader as asyncio does; that of gRPC is wrapped in `Draining`."""
         name = getattr(getattr(callback, "func", None), "__name__", "")
         if name == "_handle_events" and isinstance(fd, socket.socket) and not args:

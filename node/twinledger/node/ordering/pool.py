@@ -72,6 +72,8 @@ class Pool:
     total_work: int = 0
     now_s: Callable[[], float] = time.monotonic
     _pending: dict[TransactionId, Pending] = field(default_factory=dict)
+    _ids: dict[bytes, TransactionId] = field(default_factory=dict)
+    """The ids of the pending transactions, by their bytes."""
     _numbers: Iterator[int] = field(default_factory=itertools.count)
     _used: dict[Hashable, int] = field(default_factory=dict)
     """The parts in use: per party, per identity, and for each of these per forwarding node. The
@@ -100,6 +102,11 @@ class Pool:
     def get(self, transaction_id: TransactionId) -> Pending | None:
         """Returns a pending transaction, or None."""
         return self._pending.get(transaction_id)
+
+    def with_bytes(self, raw: bytes) -> Pending | None:
+        """Returns the pending transaction that has exactly these bytes, or None."""
+        transaction_id = self._ids.get(raw)
+        return None if transaction_id is None else self._pending[transaction_id]
 
     @property
     def oldest(self) -> Pending | None:
@@ -175,6 +182,7 @@ class Pool:
             transaction_id, raw, expires_at_us, work, account, part, now_s, backlog_s, None, number
         )
         self._pending[transaction_id] = pending
+        self._ids[raw] = transaction_id
         self._count(pending, 1)
         (self._refused if account in self._refused else self._unhanded).add(account, transaction_id)
         heapq.heappush(self._by_expiry, (expires_at_us, transaction_id))
@@ -184,6 +192,7 @@ class Pool:
         pending = self._pending.pop(transaction_id, None)
         if pending is None:
             return
+        self._ids.pop(pending.raw, None)
         self._count(pending, -1)
         self._unhanded.remove(pending.account, transaction_id)
         self._refused.remove(pending.account, transaction_id)
@@ -269,9 +278,7 @@ class Pool:
 
     def left_over(self, raws: Collection[bytes]) -> None:
         """Queues the transactions again for which a block had no room."""
-        if raws:
-            ids = {pending.raw: pending.id for pending in self._pending.values()}
-            self.requeue((ids[raw] for raw in raws if raw in ids), self._leadership)
+        self.requeue((self._ids[raw] for raw in raws if raw in self._ids), self._leadership)
 
     @property
     def waiting(self) -> bool:

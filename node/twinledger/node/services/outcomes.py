@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Final, Self
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.transaction import TransactionId, id_of
+from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.submission import (
     Outcome,
     Settled,
@@ -84,9 +84,7 @@ class Outcomes:
         if len(parts) < len(raws):
             full = pool.refuse(self._caller)
             for sequence, raw in enumerate(raws[len(parts) :], first + len(parts)):
-                transaction_id = id_of(raw)
-                pending = pool.get(transaction_id) if transaction_id else None
-                if pending is not None and pending.raw == raw:
+                if (pending := pool.with_bytes(raw)) is not None:
                     offered.append((sequence, pending.raw, wait_for, 0))
                 else:
                     self._results.append((sequence, _UNREAD, full))
