@@ -2,7 +2,9 @@
 
 import shutil
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import plyvel
 import pytest
@@ -108,11 +110,10 @@ def test_a_chain_ahead_of_its_log_is_found(folder: Path) -> None:
 Edit = Callable[[plyvel.DB], None]
 
 
-def edited_header(**changes: object) -> Edit:
+def edited_header(**changes: Any) -> Edit:
     def edit(database: plyvel.DB) -> None:
         header = BlockHeader.decode(database.get(header_key(59)))
-        fields = {name: getattr(header, name) for name in BlockHeader.__slots__}
-        database.put(header_key(59), BlockHeader(**{**fields, **changes}).encode())
+        database.put(header_key(59), replace(header, **changes).encode())
 
     return edit
 
