@@ -11,6 +11,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Final
 
+import click
+
 from scripts.benchmark.load import PATIENCE_SECONDS, Load
 from scripts.benchmark.measuring import measure as measure_load
 from scripts.benchmark.speed.results import CatchUp
@@ -65,5 +67,6 @@ async def _rate_after_start(devnet: Devnet, node: NodeEntry, blocks: Counter[int
         ended = time.perf_counter()
     later = sum(count for height, count in blocks.items() if height > first)
     if later < blocks.total() / 2:
+        click.echo("The backlog is too small: this rate includes the node's start.", err=True)
         return blocks.total() / (ended - started)
     return later / (ended - answered)
