@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import plyvel
@@ -131,9 +132,7 @@ def test_a_wrong_byte_of_a_header_is_named_with_its_height_key_and_location(fold
 
 def test_a_header_that_says_another_state_root_is_found(folder: Path) -> None:
     def lie(raw: bytes) -> bytes:
-        header = BlockHeader.decode(raw)
-        fields = {name: getattr(header, name) for name in BlockHeader.__slots__}
-        return BlockHeader(**{**fields, "state_root": bytes(32)}).encode()
+        return replace(BlockHeader.decode(raw), state_root=bytes(32)).encode()
 
     edit(folder, "chain", header_key(33), lie)
     assert first_finding(audit_folder(folder)).height == 33
