@@ -35,11 +35,13 @@ _MYPY_OPTIONS: Final = (
     f"--cache-dir={os.devnull}",
 )
 
-# CFLAGS is ignored, since -ffast-math or -march=native there could change a sum of doubles. Without
-# contraction a multiplication and an addition are rounded separately, as the interpreter does.
+# CFLAGS is ignored, and these override any options in CC. With -ffast-math the compiler would drop
+# the checks for NaN, and the linker would make the whole process treat tiny doubles as zeros.
+# Without contraction a multiplication and an addition are rounded separately, as in Python.
 _C_OPTIONS: Final = (
     *("-O1", "-g0", "-w", "-DNDEBUG", "-fPIC", "-fvisibility=hidden"),
-    *("-fwrapv", "-fno-strict-aliasing", "-ffp-contract=off"),
+    *("-fwrapv", "-fno-strict-aliasing"),
+    *("-fno-fast-math", "-fno-unsafe-math-optimizations", "-ffp-contract=off"),
 )
 _LINK_OPTIONS: Final = (
     ("-bundle", "-undefined", "dynamic_lookup") if sys.platform == "darwin" else ("-shared",)
@@ -96,6 +98,7 @@ def _generate_c() -> tuple[list[str], list[str]]:
     """Returns the C files of the library, and the folders of their headers."""
     from mypyc.build import mypycify  # noqa: PLC0415 - only a machine that compiles has it
 
+    os.environ.pop("MYPYPATH", None)  # mypy would take constants and types from there first
     paths = [f"{module.replace('.', '/')}.py" for module in sorted(MODULES)]
     try:
         library = mypycify([*_MYPY_OPTIONS, *paths], multi_file=True, group_name=GROUP)[0]
@@ -117,7 +120,7 @@ def _refuse_floats(files: list[str]) -> None:
 
 def _compile(files: list[str], headers: list[str]) -> Path:
     """Compiles the files in two halves at once: for each alone, the headers would cost as much."""
-    options = [*_C_OPTIONS, *(f"-I{folder}" for folder in headers)]
+    options = [f"-I{folder}" for folder in headers]
     files = sorted(files, key=lambda file: Path(file).stat().st_size)
     halves = {"first.c": files[::2], "second.c": files[1::2]}
     for half, parts in halves.items():
@@ -129,7 +132,7 @@ def _compile(files: list[str], headers: list[str]) -> Path:
 
 
 def _run_compiler(*arguments: str) -> None:
-    command = [*_compiler(), *arguments]
+    command = [*_compiler(), *_C_OPTIONS, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
     if done.returncode != 0:
         raise BuildError(f"the C compiler failed:\n{done.stderr[-2000:]}")

@@ -28,6 +28,16 @@ from twinledger.compiled.modules import (
 
 ROOT = Path(__file__).resolve().parents[3]
 SOURCES = read_sources(twinledger.__path__)
+UNSAFE = "-Ofast -ffast-math -funsafe-math-optimizations -ffinite-math-only"
+RULES = "from typing import Final\nRULE: Final = {!r}\n"
+IS_FINITE = """
+__attribute__((visibility("default"))) int is_finite(double x) { return __builtin_isfinite(x); }
+"""
+DOUBLES = """
+import ctypes, sys
+tiny = 5e-324
+print(ctypes.CDLL(sys.argv[1]).is_finite(ctypes.c_double(float("nan"))), tiny + tiny)
+"""
 REPORT = """
 from twinledger.ledger import canonical
 from twinledger.compiled import FORM
@@ -134,3 +144,40 @@ def test_the_tests_that_need_the_interpreter_pass_in_a_process_of_their_own():
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.full
+def test_no_variable_of_the_environment_gives_the_compiler_other_sources(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    (tmp_path / "twinledger").mkdir()
+    (tmp_path / "twinledger" / "rules.py").write_text(RULES.format("of another checkout"))
+    sources = {
+        "rules.py": RULES.format("of the hashed sources").encode(),
+        "core.py": b"from twinledger import rules\ndef rule() -> str:\n    return rules.RULE\n",
+    }
+
+    def joined(files: list[str], _headers: list[str]) -> Path:
+        Path("library").write_bytes(b"".join(Path(file).read_bytes() for file in files[:-1]))
+        return Path("library")
+
+    monkeypatch.setenv("MYPYPATH", str(tmp_path))
+    monkeypatch.setattr(building, "missing_tool", str)
+    monkeypatch.setattr(building, "MODULES", frozenset({"twinledger.core"}))
+    monkeypatch.setattr(building, "_compile", joined)
+    building.build(sources, tmp_path)
+    assert b"of the hashed sources" in (tmp_path / library_name(sources)).read_bytes()
+
+
+def test_options_in_the_name_of_the_compiler_change_no_double(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    """They would drop the check for NaN, and make the whole process add tiny doubles as zeros."""
+    if reason := building.missing_tool():
+        pytest.skip(reason)
+    monkeypatch.setenv("CC", f"{os.environ.get('CC') or 'cc'} {UNSAFE}")
+    monkeypatch.chdir(tmp_path)
+    Path("check.c").write_text(IS_FINITE)
+    library = building._compile(["check.c"], []).resolve()
+    printed = subprocess.check_output([sys.executable, "-S", "-c", DOUBLES, library], text=True)
+    assert printed.split() == ["0", "1e-323"]

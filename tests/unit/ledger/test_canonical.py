@@ -2,6 +2,7 @@
 
 import json
 import math
+import struct
 from typing import Any
 
 import pytest
@@ -220,3 +221,12 @@ def test_a_form_refuses_keys_out_of_order():
 def test_json_text_and_canonical_bytes_agree_on_what_a_double_is():
     # Shortest repr round trips, so a vector file may show doubles as JSON numbers.
     assert encode(json.loads("0.1")) == bytes.fromhex("043fb999999999999a")
+
+
+@pytest.mark.parametrize("number", [-113, 2**31, 2**62 - 1, 2**62, -(2**62), -(2**62) - 1])
+def test_numbers_that_mean_something_to_compiled_code_are_ordinary(number: int):
+    """-113 signals an error there, and at 62 bits an int changes its representation."""
+    whole, double = struct.pack(">q", number), struct.pack(">d", number)
+    cases = {b"\3" + whole: number, b"\4" + double: float(number), b"\7" + whole: Timestamp(number)}
+    for raw, value in cases.items():
+        assert (encode(value), typed(decode(raw))) == (raw, typed(value))
