@@ -239,7 +239,7 @@ class FakeNode(
     def enter(self, context: grpc.ServicerContext) -> None:
         """Refuses whoever the door does not let in."""
         if self.door is not None:
-            abort(context, self.door)
+            abort(context, self.door, messages_read=0)
 
     def _meet(self, steps: deque[Step], raw: bytes | None, context: grpc.ServicerContext) -> None:
         self.enter(context)
@@ -553,12 +553,16 @@ def status_of(receipt: block_pb2.Receipt) -> pb.TransactionStatus:
     return pb.TransactionStatus(transaction_id=receipt.transaction_id, stage=stage, receipt=receipt)
 
 
-def abort(context: grpc.ServicerContext, refusal: Refusal) -> NoReturn:
+def abort(
+    context: grpc.ServicerContext, refusal: Refusal, messages_read: int | None = None
+) -> NoReturn:
     """Ends a call as a node does: the code in the details of a google.rpc.Status."""
     known = refusal.code in Code.__members__
     status = grpc.StatusCode[CATALOGUE[Code(refusal.code)].status if known else "ABORTED"]
     details = status_pb2.Status(code=status.value[0], message=refusal.message)
     info = error_details_pb2.ErrorInfo(reason=refusal.code, domain="twinledger")
+    if messages_read is not None:
+        info.metadata["messages_read"] = str(messages_read)
     parts: list[Any] = [info]
     if refusal.retry_after_us:
         delay = duration_pb2.Duration()

@@ -95,11 +95,6 @@ _MAYBE_ACCEPTED: Final = NO_ANSWER | {Code.INTERNAL}
 """Errors that a node may also return after accepting a request. INTERNAL also stands for codes that
 this client does not know."""
 
-_AUTHENTICATION_FAILURES: Final = frozenset(
-    {Code.TOKEN_EXPIRED, Code.TOKEN_MISSING, Code.TIME_UNCERTAIN}
-)
-"""Returned only before any of a call is read. Other refusals may also cut off an open stream."""
-
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")
 """The prefixes of gRPC's messages for a call without a connection. If gRPC changes them, such a
 node counts as one that may have accepted the request."""
@@ -112,11 +107,19 @@ _RETRY_AFTER_US_MAX: Final = 5_000_000
 
 
 class NotAccepted(LedgerError):  # noqa: N818 - it is a state of the request
-    """The node has not accepted the request: it said so itself, or was never reached."""
+    """The node has not accepted the request: it said so itself, or was never reached.
+
+    Attributes:
+        messages_read: How many messages of a stream the node had read before; None if unknown.
+    """
+
+    messages_read: int | None = None
 
 
 class NotReached(NotAccepted):
     """No connection was made, so the node has accepted nothing."""
+
+    messages_read = 0
 
 
 class Unconfirmed(LedgerError):  # noqa: N818 - it is a state of the request
@@ -252,10 +255,10 @@ def client_closed() -> LedgerError:
     return LedgerError(Code.BAD_REQUEST, "this client has been closed; use it inside its `with`")
 
 
-def is_unread(failure: LedgerError) -> bool:
-    """Returns whether this failure of a stream shows that the node read none of it."""
-    refused = isinstance(failure, NotAccepted) and failure.code in _AUTHENTICATION_FAILURES
-    return refused or isinstance(failure, NotReached)
+def is_unread(failure: LedgerError, message: int = 0) -> bool:
+    """Returns whether a stream's failure shows that the node read nothing from this message on."""
+    read = failure.messages_read if isinstance(failure, NotAccepted) else None
+    return read is not None and read <= message
 
 
 def from_message(error: ledger_service_pb2.Error) -> LedgerError:
@@ -278,7 +281,10 @@ def _from_info(info: error_details_pb2.ErrorInfo, status: status_pb2.Status | No
     for detail in status.details if status else ():
         if detail.Unpack(retry):
             retry_after_us = retry.retry_delay.ToMicroseconds()
-    return _build(info.reason, status.message if status else "", retry_after_us)
+    failure = _build(info.reason, status.message if status else "", retry_after_us)
+    if isinstance(failure, NotAccepted) and "messages_read" in info.metadata:
+        failure.messages_read = int(info.metadata["messages_read"])
+    return failure
 
 
 def _build(code: str, message: str, retry_after_us: int) -> LedgerError:

@@ -10,7 +10,7 @@ A node reserves room for a stream as long as it is open, so only a busy client h
 
 import asyncio
 import time
-from itertools import chain, islice
+from itertools import chain, count, islice
 from typing import TYPE_CHECKING, Final
 
 import grpc.aio
@@ -18,6 +18,8 @@ import grpc.aio
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import (
     FinalStatus,
+    NotAccepted,
+    NotReached,
     cancel_and_wait,
     from_answer,
     from_message,
@@ -53,9 +55,10 @@ class Streamed:
         answer: The node's result or the stream's failure, once there is one.
         woken: Done when there is an answer, or when none came within SLOW_SECONDS.
         sequence: Its number on the stream; None until it is written.
+        message: The number of the message that carries it, once it is written.
     """
 
-    __slots__ = ("answer", "raw", "sent_at", "sequence", "stream", "wait_for", "woken")
+    __slots__ = ("answer", "message", "raw", "sent_at", "sequence", "stream", "wait_for", "woken")
 
     def __init__(self, stream: "_Stream", raw: bytes, wait_for: pb.WaitFor.ValueType) -> None:
         self.stream = stream
@@ -63,6 +66,7 @@ class Streamed:
         self.wait_for = wait_for
         self.sent_at = time.monotonic()
         self.sequence: int | None = None
+        self.message = 0
         self.answer: pb.SubmitResult | LedgerError | None = None
         self.woken: asyncio.Future[None] = stream.loop.create_future()
 
@@ -99,6 +103,15 @@ class Streamed:
             self.stream.unwritten.pop(self, None)
         else:
             self.stream.written.pop(self.sequence, None)
+
+
+def _failure_of(streamed: Streamed, failure: LedgerError) -> LedgerError:
+    """Returns a stream's failure for one attempt: a refusal only if the node has not read it."""
+    is_unwritten = streamed.sequence is None
+    if is_unwritten and not isinstance(failure, NotAccepted):
+        return NotReached(Code.CONNECTION_LOST, failure.detail)
+    kind = type(failure) if is_unwritten or is_unread(failure, streamed.message) else LedgerError
+    return kind(failure.code, failure.detail, failure.retry_after_us)
 
 
 class _Stream:
@@ -151,10 +164,8 @@ class _Stream:
         """Takes no more transactions, and fails the attempts that have no answer."""
         self.has_ended = True
         failure = failure or LedgerError(Code.CONNECTION_LOST, f"{self.node.address} hung up")
-        # The node may have accepted some transactions before it refused the rest.
-        kind = type(failure) if is_unread(failure) else LedgerError
         for streamed in chain(self.written.values(), self.unwritten):
-            streamed.answer = kind(failure.code, failure.detail, failure.retry_after_us)
+            streamed.answer = _failure_of(streamed, failure)
             streamed.wake()
         self.written.clear()
         self.unwritten.clear()
@@ -177,7 +188,7 @@ class _Stream:
 
     async def _write(self, call: "Call") -> None:
         sequence = 0
-        while True:
+        for number in count():
             while not self.unwritten:
                 self._to_write.clear()
                 await self._to_write.wait()
@@ -185,6 +196,7 @@ class _Stream:
             for streamed in message:
                 del self.unwritten[streamed]
                 self.written[sequence], streamed.sequence = streamed, sequence
+                streamed.message = number
                 sequence += 1
             raws, wait_for = [each.raw for each in message], message[0].wait_for
             await call.write(pb.SubmitStreamRequest(transactions=raws, wait_for=wait_for))

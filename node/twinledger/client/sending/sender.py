@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -58,11 +58,19 @@ class Sender:
             return item
         return self.draft([item] if isinstance(item, Operation) else item)
 
-    def sign(
+    async def sign(
         self, operations: Sequence[Operation], authors: Sequence[Identity] = ()
-    ) -> Awaitable[SignedTransaction]:
-        """Builds a transaction as `draft` does, and signs it with those of concurrent calls."""
-        return self._signing.signed(self.draft(operations, authors))
+    ) -> SignedTransaction:
+        """Builds a transaction as `draft` does, and signs it with those of concurrent calls.
+
+        It counts as a submission meanwhile, or the first calls of a burst would be sent last.
+        """
+        streams = self._session.streams
+        streams.calls += 1
+        try:
+            return await self._signing.signed(self.draft(operations, authors))
+        finally:
+            streams.calls -= 1
 
     def signer(self, author: Identity | None = None) -> Signer:
         """Returns `author` as a signer, or else this client's identity.
@@ -182,7 +190,7 @@ class Sender:
             raise
 
     def _shares_stream(self, transaction: SignedTransaction) -> bool:
-        # A node closes the streams of a caller whose key has ended, before it answers on them.
+        # The stream ends with the caller's key, and gRPC may drop the last answers before an error.
         return self._session.streams.is_busy and not transaction.deliveries.may_end_keys
 
     def _taken(self, status: TransactionStatus, node: RemoteNode) -> TransactionStatus:

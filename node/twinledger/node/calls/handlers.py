@@ -148,11 +148,13 @@ class Entrance:
         fits = self.method.request_bytes <= admission.intake.message_bytes
         invariant(fits, f"{self.path} accepts larger requests than its port")
 
-    async def refuse(self, error: LedgerError, context: Context) -> NoReturn:
+    async def refuse(
+        self, error: LedgerError, context: Context, messages_read: int | None = None
+    ) -> NoReturn:
         """Ends a call with an error, after `on_refusal` has returned."""
         if self.admission.on_refusal is not None:
             await self.admission.on_refusal(error, _certificate_der(context))
-        await abort(context, error)
+        await abort(context, error, messages_read)
 
     def enter(self, context: Context) -> Caller | None:
         """Authenticates the caller. Returns None for methods that take no token."""
@@ -333,25 +335,53 @@ def _answer_one(
     return answer
 
 
+@dataclass(slots=True)
+class _Submissions:
+    """The messages of a stream that submits: its client must learn which of them were read."""
+
+    read: int = 0
+
+    async def until_closed(self, requests: Requests, open_call: OpenCall) -> Requests:
+        """Yields and counts the messages, and raises once the caller has lost its rights."""
+        while (raw := await open_call.until_closed(anext(requests, None))) is not None:
+            open_call.check()
+            self.read += 1
+            yield raw
+
+
+async def _next_response(
+    responses: AsyncIterator[Message | bytes], open_call: OpenCall, caller: Caller | None
+) -> Message | bytes | None:
+    """Returns the next response, if any, unless the caller has lost its rights meanwhile."""
+    response = await open_call.until_closed(anext(responses, None))
+    if response is not None and caller is not None:
+        caller.recheck()
+    return response
+
+
 def _answer_stream(
     name: str, call: Callable[..., Any], entrance: Entrance, read: Read
 ) -> Callable[..., Any]:
     async def answer(requests: Requests, context: Context) -> AsyncIterator[bytes]:
-        refused = None
+        refused, submissions = None, _Submissions() if entrance.method.submits else None
         try:
             caller = entrance.enter(context)
             measured = entrance.measured(requests, context)
             sender = entrance.sender(context, caller)
             async with entrance.admission.intake.open(sender) as open_call:
+                if submissions is not None:
+                    measured = submissions.until_closed(measured, open_call)
                 request = await open_call.until_closed(read(measured, open_call))
                 async with aclosing(
                     call(request, *entrance.arguments(context, caller))
                 ) as responses:
                     while (
-                        response := await open_call.until_closed(anext(responses, None))
+                        response := await (
+                            _next_response(responses, open_call, caller)
+                            if submissions is None
+                            else anext(responses, None)
+                        )
                     ) is not None:
-                        if caller is not None:
-                            caller.recheck()
                         part = _serialized(response)
                         release = entrance.admission.intake.answer(sender, len(part))
                         try:
@@ -369,7 +399,7 @@ def _answer_stream(
             logger.exception("a call failed", extra={"call": name})
             refused = LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
         if refused is not None:
-            await entrance.refuse(refused, context)
+            await entrance.refuse(refused, context, submissions.read if submissions else None)
 
     return answer
 
@@ -391,8 +421,13 @@ def _detached(error: LedgerError) -> LedgerError:
     return LedgerError(error.code, error.detail, error.retry_after_us)
 
 
-async def abort(context: Context, refused: LedgerError) -> NoReturn:
-    """Ends a call with an error: its code, message and next step, and when to retry."""
+async def abort(
+    context: Context, refused: LedgerError, messages_read: int | None = None
+) -> NoReturn:
+    """Ends a call with an error: its code, message and next step, and when to retry.
+
+    `messages_read` is given for a stream that submits: nothing in a later message was accepted.
+    """
     detail = shortened_to_bytes(refused.detail, MAX_DETAIL_BYTES)  # it may quote a caller's text
     error = LedgerError(refused.code, detail, refused.retry_after_us)
     entry = CATALOGUE[error.code]
@@ -401,6 +436,8 @@ async def abort(context: Context, refused: LedgerError) -> NoReturn:
     info = error_details_pb2.ErrorInfo(reason=error.code, domain=ERROR_DOMAIN)
     info.metadata["next_step"] = error.next_step
     info.metadata["detail"] = error.detail
+    if messages_read is not None:
+        info.metadata["messages_read"] = str(messages_read)
     _attach(details, info)
     if error.retry_after_us:
         delay = duration_pb2.Duration()

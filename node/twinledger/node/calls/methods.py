@@ -54,8 +54,8 @@ class Method:
     request_bytes: int
     """The size of the largest request message that it accepts."""
     submits: bool = False
-    """Whether its only answer reports the outcome of transactions. Such a call stays open when its
-    caller loses its rights: those very transactions may be the cause."""
+    """Whether it answers only with the outcomes of transactions. When its caller loses its rights,
+    such a call reads no more, but still answers: those very transactions may be the cause."""
 
 
 class Service(Protocol):

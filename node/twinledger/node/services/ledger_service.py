@@ -85,7 +85,7 @@ class LedgerService:
             await asyncio.sleep(0)
         return response
 
-    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], caller: Caller
     ) -> AsyncIterator[pb.SubmitStreamResponse]:

@@ -166,11 +166,11 @@ class Outcomes:
     ) -> list[Result] | None:
         """Returns the outcomes for one message, or None when there will be no more.
 
-        More can come while `reader` runs or a transaction is pending, unless a task has failed.
+        More can come while `reader` runs or a transaction is pending, unless `admitter` has failed.
         """
         while not self._results:
             is_read = reader.done() and not self._unadmitted
-            if admitter.done() or (is_read and (not self._waiting or reader.exception())):
+            if admitter.done() or (is_read and not self._waiting):
                 return None
             self._changed.clear()
             await self._changed.wait()

@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from tests.unit.client.conftest import Nodes
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Refusal, Silence
+from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Refusal, Silence, abort
 from tests.unit.client.looped import looped, until
 from tests.unit.client.test_uncertain_outcomes import connected
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, OutcomeUnknown, Stage, operations
 from twinledger.client.connection import attempts, shared_streams
 from twinledger.ledger.keys import SIGNATURE_SIZE
@@ -50,6 +51,7 @@ async def test_concurrent_calls_share_messages_and_signatures(node: FakeNode, id
     async with connected(node, identity=identity) as ledger:
         receipts = await updates(ledger, 300)
     assert node.messages == [256, 44]
+    assert [each.height for each in receipts] == list(range(1, 301))
     signed = [split(raw) for raw in node.received]
     assert all(check(each) and is_group_signature(each.signatures[0]) for each in signed)
     assert len({each.signatures[0][:65] for each in signed}) == 5
@@ -92,23 +94,56 @@ async def test_a_refusal_or_rejection_concerns_only_its_call(nodes: Nodes, ident
     second.steps.append(Refusal("UNKNOWN_SIGNER"))
     first.ledger.outcomes.append("VERSION_MISMATCH")
     async with connected(first, second, identity=identity) as ledger:
-        refused, delayed, rejected, taken = await updates(ledger, 4)
-    assert (refused.code, rejected.code) == (Code.UNKNOWN_SIGNER, Code.VERSION_MISMATCH)
+        unknown, delayed, rejected, taken = await updates(ledger, 4)
+    assert (unknown.code, rejected.code) == (Code.UNKNOWN_SIGNER, Code.VERSION_MISMATCH)
     assert delayed.committed
     assert taken.committed
     assert sorted(second.received) == sorted(first.received[:3])
 
 
+class Cutting(FakeNode):
+    """Ends a stream after two messages without any answer, and says how many it has read."""
+
+    messages_read: int | None = None
+
+    def SubmitStream(self, request_iterator: Any, context: Any) -> Iterator[Any]:  # noqa: N802
+        next(request_iterator), next(request_iterator)
+        abort(context, Refusal("IDENTITY_REVOKED"), self.messages_read)
+
+
+@pytest.mark.parametrize(("messages_read", "unknown"), [(0, 0), (1, 1), (2, 2), (None, 2)])
 @pytest.mark.usefixtures("always_busy")
 @looped
-async def test_a_stream_that_is_refused_midway_refuses_none_of_its_transactions(
+async def test_the_refusal_of_a_stream_is_that_of_the_transactions_that_the_node_has_not_read(
+    identity: Identity, messages_read: int | None, unknown: int
+):
+    node = Cutting()
+    node.messages_read = messages_read
+    try:
+        async with connected(node, identity=identity) as ledger:
+            first, second = ledger.sign_many([UPDATE, UPDATE])
+            errors: Any = await asyncio.gather(
+                ledger.send(first), ledger.post(second), return_exceptions=True
+            )
+    finally:
+        node.stop()
+    expected = [Code.OUTCOME_UNKNOWN] * unknown + [Code.IDENTITY_REVOKED] * (2 - unknown)
+    assert [each.code for each in errors] == expected
+
+
+@pytest.mark.usefixtures("always_busy")
+@looped
+async def test_a_transaction_that_was_never_written_is_not_uncertain(
     node: FakeNode, identity: Identity
 ):
     async with connected(node, identity=identity) as ledger:
-        node.door = Refusal("TOKEN_REFUSED")  # as after a revocation, which also cuts streams off
-        assert {type(each) for each in await updates(ledger, 3)} == {OutcomeUnknown}
-        node.door = Refusal("TOKEN_EXPIRED")  # given only before anything is read
-        assert {each.code for each in await updates(ledger, 3)} == {Code.TOKEN_EXPIRED}
+        transaction = ledger.sign(UPDATE)
+        call = asyncio.create_task(ledger.send(transaction))
+        await asyncio.sleep(0)
+        await ledger._session.streams.close()
+        node.door = Refusal("IDENTITY_REVOKED")
+        with refused(Code.IDENTITY_REVOKED):
+            await call
 
 
 @pytest.mark.usefixtures("always_busy")

@@ -1,0 +1,38 @@
+"""Calls that share a stream learn of a revocation as they would with calls of their own."""
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+from tests.integration.single_node import SingleNode
+from tests.unit.ledger.wire import admit
+from twinledger.client import Code, Identity, connect, operations
+from twinledger.credentials.profile import Profile
+from twinledger.ledger.roles import Role
+
+CALLS = 8
+
+
+def test_accepted_calls_get_their_receipts_and_later_ones_the_refusal(tmp_path: Path) -> None:
+    gateway = Identity.generate("utility/gateway")
+    with SingleNode(tmp_path) as node:
+        admitted = node.transaction(admit(gateway.name, gateway.public_key, Role.DEVICE))
+        assert node.outcome(admitted) == "COMMITTED"
+        accepted, later = asyncio.run(revoke_while_busy(node, gateway))
+    assert [getattr(each, "committed", each) for each in accepted] == [True] * (CALLS + 1)
+    assert [each.code for each in later] == [Code.IDENTITY_REVOKED] * CALLS
+
+
+async def revoke_while_busy(node: SingleNode, gateway: Identity) -> tuple[list[Any], list[Any]]:
+    """Returns the results of the calls that share a message with the revocation, and of later ones.
+
+    The admin signs the former, so that they take effect wherever in the block they are.
+    """
+    admin = Identity(node.admin.identity, node.key)
+    async with connect(profile=Profile.of_genesis(node.genesis), identity=gateway) as ledger:
+        revocation = ledger.sign(operations.revoke_identity(gateway.name), authors=[admin])
+        revocation.deliveries.may_end_keys = False  # as if it came from elsewhere
+        twins = [operations.create_twin(f"pump-{number}") for number in range(CALLS)]
+        signed = [*(ledger.sign(each, authors=[admin]) for each in twins), revocation]
+        accepted = await asyncio.gather(*map(ledger.send, signed), return_exceptions=True)
+        return accepted, await asyncio.gather(*map(ledger.submit, twins), return_exceptions=True)
