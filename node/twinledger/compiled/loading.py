@@ -59,12 +59,16 @@ class _Importer:
         module: ModuleType = self._entry.initialize(capsule)
         return module
 
-    def exec_module(self, module: ModuleType) -> None:
-        """Makes its frozen dataclasses fit for copy and pickle. Its body has run already."""
-        for kind in vars(module).values():
-            ours = isinstance(kind, type) and kind.__module__ == module.__name__
-            if ours and "__dataclass_fields__" in vars(kind) and "__reduce__" not in vars(kind):
-                copyreg.pickle(kind, _reduce)
+    def exec_module(self, _module: ModuleType) -> None:
+        """Makes frozen dataclasses fit for copy and pickle. The module's body has run already.
+
+        It may have imported other compiled modules, which happens without this loader.
+        """
+        for name in [each for each in MODULES if each in sys.modules]:
+            for kind in list(vars(sys.modules[name]).values()):
+                ours = isinstance(kind, type) and kind.__module__ == name
+                if ours and "__dataclass_fields__" in vars(kind) and "__reduce__" not in vars(kind):
+                    copyreg.pickle(kind, _reduce)
 
 
 def _reduce(record: Any) -> tuple[Any, ...]:

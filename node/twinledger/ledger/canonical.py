@@ -314,8 +314,7 @@ class _Reader:
         if depth >= MAX_DEPTH:
             raise LedgerError(Code.MALFORMED, f"more than {MAX_DEPTH} lists and maps nest")
         signed: int = read_i32_be(self.raw, self._skip(4))
-        if signed:
-            offer_interpreter_lock()
+        offer_interpreter_lock()
         return signed & 0xFFFF_FFFF
 
     def _list(self, depth: int) -> list[Any]:

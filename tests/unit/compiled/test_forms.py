@@ -104,6 +104,16 @@ def test_a_library_that_cannot_be_loaded_is_reported_and_not_used(installed: Pat
     assert text.endswith("function 02")
 
 
+def test_a_frozen_record_can_be_copied_when_another_compiled_module_imported_it(installed: Path):
+    program = """
+import copy, twinledger.execution.step
+from twinledger.ledger.header import BlockHeader
+header = BlockHeader(1, 1, 1, b"", b"", b"", b"", b"")
+assert copy.deepcopy(header) == header
+"""
+    subprocess.run([sys.executable, "-c", program], cwd=installed.parent, env={}, check=True)
+
+
 def test_a_failing_compiler_leaves_the_earlier_library_and_no_other_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
