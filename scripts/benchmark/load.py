@@ -43,7 +43,7 @@ class Measurement:
 
     Attributes:
         in_flight: The most requests in flight.
-        seconds: From the start to the last answer.
+        seconds: From the start to the last answer, or to the last `Run.extend`.
         latencies: The seconds of each request, ascending.
     """
 

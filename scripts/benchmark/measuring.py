@@ -47,7 +47,7 @@ class Figures:
     Attributes:
         in_flight: The most requests in flight.
         offered: The updates a second that an open loop asked for; None in a closed loop.
-        rate: The updates a second that were answered.
+        rate: The updates a second, until all are answered and the followers have executed them.
         seconds: How long the run took.
         p50_ms: The median latency of a request.
         p99_ms: The latency that 99 % of the requests did not exceed.
@@ -96,6 +96,7 @@ async def measure(
         run = Run(load, count)
         await drive(run)
         lag_seconds = await _settle(servers)
+        run.extend()  # a rate at which the followers fall behind cannot be kept up
         after = servers.cpu_seconds() if servers else {}
     result = run.result()
     thousands = len(result.latencies) * updates_each / 1000

@@ -61,7 +61,8 @@ async def _rate_after_start(devnet: Devnet, node: NodeEntry, blocks: Counter[int
     started, last = time.perf_counter(), max(blocks)
     await devnet.restart(node.name)
     async with ledger.stubs_at(devnet, node) as stubs:
-        first, answered = await ledger.height(stubs), time.perf_counter()
+        await ledger.height(stubs)  # connects
+        asked, first = time.perf_counter(), await ledger.height(stubs)
         while await ledger.height(stubs, last) < last:
             pass
         ended = time.perf_counter()
@@ -69,4 +70,4 @@ async def _rate_after_start(devnet: Devnet, node: NodeEntry, blocks: Counter[int
     if later < blocks.total() / 2:
         click.echo("The backlog is too small: this rate includes the node's start.", err=True)
         return blocks.total() / (ended - started)
-    return later / (ended - answered)
+    return later / (ended - asked)

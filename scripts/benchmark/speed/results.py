@@ -12,6 +12,8 @@ from scripts.benchmark.machine import cores_are_compiled, machine, seconds_per_c
 from scripts.benchmark.measuring import Figures
 
 _IN_FLIGHT: Final = 256
+_GOAL_TWINS: Final = 10_000, 1_000_000
+"""The sizes that the goals of growth are about. Other sizes meet no goal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,8 +163,8 @@ class Ratio:
         value: None if a part of it was not measured.
         goal: The least value that is wanted, or with `at_most` the greatest.
         at_most: Whether less is better.
-        over_best: The same against the other system's best run: with any client and number in
-            flight.
+        over_best: The same against the best run of what it is compared with: with any client and
+            number in flight, and for our own stream signed in groups as the SDK's calls are.
     """
 
     measure: str
@@ -180,7 +182,7 @@ class Ratio:
 
 
 def ratios(results: Results) -> list[Ratio]:
-    """Returns the measures that have goals. Another system counts with 256 in flight."""
+    """Returns the measures that have goals. Both sides have 256 in flight, unless it says so."""
 
     def rate(workload: str, in_flight: int | None = None) -> float:
         return max((each.rate for each in results.closed(workload, in_flight)), default=0)
@@ -193,29 +195,39 @@ def ratios(results: Results) -> list[Ratio]:
         value = _over(ours, rate(other, _IN_FLIGHT))
         return Ratio(measure, value, goal, over_best=_over(ours, best))
 
+    def at_best(workload: str, label: str) -> Ratio:
+        best = max(results.closed(workload), key=lambda each: each.rate, default=None)
+        load = f", {best.in_flight:,} in flight" if best else ""
+        return over("etcd", f"{label}{load}, over etcd with 256 puts", rate(workload), 1.0)
+
     stream, sdk, submit = (rate(each, _IN_FLIGHT) for each in ("stream", "sdk", "submit"))
+    than_stream, than_best = _over(sdk, stream), _over(sdk, max(rate("stream"), rate("groups")))
     slower, than_lean = (_over(alone("submit"), alone(each)) for each in ("etcd", "etcd-lean"))
     return [
         over("cometbft", "one stream, 256 in flight, over CometBFT", stream, 1.0),
         over("etcd", "the same over etcd", stream, 0.45),
-        over("etcd", "signed in groups, over etcd", rate("groups"), 1.0),
-        Ratio("256 `twins.update` calls, over the stream", _over(sdk, stream), 0.8),
+        at_best("groups", "signed in groups"),
+        Ratio(
+            "256 `twins.update` calls, in groups, over the singly signed stream",
+            than_stream,
+            0.8,
+            over_best=than_best,
+        ),
         over("etcd", "256 bare `Submit` calls, over etcd", submit, 0.2),
         Ratio("one client: median latency over etcd's", slower, 2.5, True, than_lean),
-        over("etcd", "updates in transactions of 50, over etcd", rate("fifty"), 1.0),
+        at_best("fifty", "updates in transactions of 50"),
         *_growth(results.sizes),
         *_catching_up(results.catch_up),
     ]
 
 
 def _growth(sizes: list[Size]) -> list[Ratio]:
-    if len(sizes) <= 1:
-        return [Ratio("rate at 1,000,000 twins over that at 10,000", None, 0.8)]
-    least, *_, most = sizes
-    kept = most.figures.rate / least.figures.rate
+    least, most = ({each.twins: each for each in sizes}.get(twins) for twins in _GOAL_TWINS)
+    kept = most.figures.rate / least.figures.rate if least and most else None
+    memory_mb = most.own_mb if most else None
     return [
-        Ratio(f"rate at {most.twins:,} twins over that at {least.twins:,}", kept, 0.8),
-        Ratio("MB of a node there, without mapped files", most.own_mb, 600, at_most=True),
+        Ratio("rate at 1,000,000 twins over that at 10,000", kept, 0.8),
+        Ratio("MB of a node there, without mapped files", memory_mb, 600, at_most=True),
     ]
 
 

@@ -1,11 +1,14 @@
 """The loops send what they promise, and their latencies hide no waiting."""
 
 import asyncio
+import os
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
 from scripts.benchmark.load import Load, Run, calls, pipelined
+from scripts.benchmark.measuring import Servers, measure
 from scripts.benchmark.profiles import summary
 
 
@@ -54,6 +57,19 @@ def test_the_rate_counts_the_time_until_the_last_answer():
     run = Run(Load(in_flight=1, seconds=4), clock=clock)
     asyncio.run(calls(send)(run))
     assert run.result().rate == 2 / 6
+
+
+def test_the_rate_counts_the_time_that_followers_take_after_the_last_answer(monkeypatch):
+    clock = Clock()
+
+    async def take_a_second(*_: object) -> None:
+        clock.now += 1.0
+
+    monkeypatch.setattr("scripts.benchmark.measuring.Run", partial(Run, clock=clock))
+    servers = Servers(os.getpid(), (os.getpid(),), settle=take_a_second)
+    load = Load(in_flight=1, seconds=3, rate=1.0)
+    figures = asyncio.run(measure(lambda _: calls(take_a_second), load, 0, servers))
+    assert figures.rate == 3 / 4
 
 
 def test_a_pipeline_fills_its_room_and_never_exceeds_it():

@@ -28,18 +28,21 @@ EVERYTHING = replace(
         "submit": [run(1, 150, p50_ms=6), run(256, 1_000)],
         "fifty": [run(40, 2_000)],
     },
-    sizes=[Size(10, 2, 90, 80, 1, run(256, 2_000)), Size(1_000, 3, 900, 700, 9, run(256, 1_800))],
+    sizes=[
+        Size(10_000, 2, 90, 80, 1, run(256, 2_000)),
+        Size(1_000_000, 3, 900, 700, 9, run(256, 1_800)),
+    ],
     catch_up=CatchUp(9_000, live=1_000, from_leader=2_000, replay=4_000),
     overload=Overload(100, 300, 95, 500, 900, 990, {"POOL_FULL": 4_000}, 0, 100, 0, 0, 1, COURSE),
 )
 
 
-def test_ratios_compare_closed_loops_at_equal_load_and_also_with_the_best_of_the_others():
+def test_ratios_compare_closed_loops_and_also_with_the_best_of_the_others():
     assert [(each.value, each.met, each.over_best) for each in ratios(EVERYTHING)] == [
         (1.0, True, 0.5),
         (0.5, True, 0.25),
         (1.0, True, 0.5),
-        (0.75, False, None),
+        (0.75, False, 0.375),
         (0.25, True, 0.125),
         (3.0, False, 6.0),
         (0.5, False, 0.25),
@@ -52,6 +55,16 @@ def test_ratios_compare_closed_loops_at_equal_load_and_also_with_the_best_of_the
 
 def test_what_was_not_measured_meets_no_goal():
     assert {(each.value, each.met) for each in ratios(NOTHING)} == {(None, False)}
+
+
+def test_a_ratio_between_unequal_loads_names_both():
+    labels = [each.measure for each in ratios(EVERYTHING)]
+    assert "signed in groups, 1,024 in flight, over etcd with 256 puts" in labels
+
+
+def test_a_smaller_ledger_does_not_meet_the_goals_for_a_million_twins():
+    sizes = [Size(twins, 2, 90, 80, 1, run(256, 2_000)) for twins in (10_000, 100_000)]
+    assert not any(each.met for each in ratios(replace(NOTHING, sizes=sizes)))
 
 
 def test_saved_results_give_tables_and_small_plots_that_name_their_circumstances(tmp_path):
