@@ -5,11 +5,13 @@ whatever is waiting into one message, and hands each result to the call that wai
 here retries: a stream is only another means for one attempt, and its failure is that of each
 attempt on it.
 
-A node reserves room for a stream as long as it is open, so only a busy client has one.
+A node reserves room for a stream as long as it is open, so only a busy client has one. If the
+node has no room for a stream, the client makes single calls for a while.
 """
 
 import asyncio
 import time
+from collections.abc import Callable
 from itertools import chain, count, islice
 from typing import TYPE_CHECKING, Final
 
@@ -46,6 +48,9 @@ SLOW_SECONDS: Final = 1.0
 
 CHECK_SECONDS: Final = 0.1
 """How often a stream looks for slow answers. It is closed when it was unused for so long."""
+
+_SINGLE_CALLS_SECONDS: Final = 5.0
+"""How long no stream is opened after a node had no room for one."""
 
 
 class Streamed:
@@ -124,8 +129,9 @@ class _Stream:
         written: Those that wait for an answer, by sequence number.
     """
 
-    def __init__(self, node: RemoteNode) -> None:
+    def __init__(self, node: RemoteNode, had_no_room: Callable[[], None]) -> None:
         self.node = node
+        self._had_no_room = had_no_room
         self.loop = asyncio.get_running_loop()
         self.unwritten: dict[Streamed, None] = {}
         self.written: dict[int, Streamed] = {}
@@ -164,6 +170,8 @@ class _Stream:
         """Takes no more transactions, and fails the attempts that have no answer."""
         self.has_ended = True
         failure = failure or LedgerError(Code.CONNECTION_LOST, f"{self.node.address} hung up")
+        if failure.code is Code.OVERLOADED:
+            self._had_no_room()
         for streamed in chain(self.written.values(), self.unwritten):
             streamed.answer = _failure_of(streamed, failure)
             streamed.wake()
@@ -232,19 +240,23 @@ class SharedStreams:
 
     def __init__(self) -> None:
         self.calls = 0
+        self._single_until = 0.0
         self._newest: dict[str, _Stream] = {}
         self._running: dict[asyncio.Task[None], _Stream] = {}
 
     @property
     def is_busy(self) -> bool:
         """Whether so many submissions are running that they should share streams."""
-        return self.calls >= BUSY_CALLS
+        return self.calls >= BUSY_CALLS and time.monotonic() >= self._single_until
+
+    def _pause(self) -> None:
+        self._single_until = time.monotonic() + _SINGLE_CALLS_SECONDS
 
     def send(self, node: RemoteNode, raw: bytes, wait_for: pb.WaitFor.ValueType) -> Streamed:
         """Queues a transaction for `node`, and opens a stream to it if there is none."""
         stream = self._newest.get(node.address)
         if stream is None or stream.has_ended or stream.node is not node:
-            stream = self._newest[node.address] = _Stream(node)
+            stream = self._newest[node.address] = _Stream(node, self._pause)
             task = asyncio.create_task(stream.run())
             self._running[task] = stream
             task.add_done_callback(self._running.pop)

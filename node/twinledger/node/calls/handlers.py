@@ -368,7 +368,8 @@ def _answer_stream(
             caller = entrance.enter(context)
             measured = entrance.measured(requests, context)
             sender = entrance.sender(context, caller)
-            async with entrance.admission.intake.open(sender) as open_call:
+            intake = entrance.admission.intake
+            async with intake.open(sender, streams=submissions is not None) as open_call:
                 if submissions is not None:
                     measured = submissions.until_closed(measured, open_call)
                 request = await open_call.until_closed(read(measured, open_call))
@@ -383,7 +384,7 @@ def _answer_stream(
                         )
                     ) is not None:
                         part = _serialized(response)
-                        release = entrance.admission.intake.answer(sender, len(part))
+                        release = intake.answer(sender, len(part))
                         try:
                             yield part
                         finally:

@@ -3,7 +3,7 @@
 gRPC buffers a whole message before it hands it over. Until then its size is unknown, and so is
 whether any of it has arrived. So a call reserves room for the port's largest message while it
 waits, and afterwards only for the actual size. A stream of requests may be quiet indefinitely, and
-keeps the full reservation until it ends.
+keeps the full reservation until it ends; so such streams get only part of their caller's room.
 
 An answer occupies memory until its client has read it, which may be never.
 
@@ -29,6 +29,8 @@ _PATIENCE_S: Final = 1.0
 _MESSAGE_S: Final = 30.0
 """The deadline for a call's message: enough for 1 MiB at 300 kbit/s."""
 _RETRY_AFTER_US: Final = 500_000
+_STREAMS_SHARE: Final = 0.75
+"""The part of a caller's room that its streams of transactions may take; other calls need some."""
 
 Result = TypeVar("Result")
 
@@ -90,6 +92,7 @@ class _Share:
     party: Hashable
     calls: "set[OpenCall]" = field(default_factory=set)
     held_bytes: int = 0
+    streams: int = 0
     waiting: "deque[asyncio.Future[None]]" = field(default_factory=deque)
     """The calls that wait for room, oldest first. Each future is done once its call has room."""
 
@@ -131,8 +134,12 @@ class Intake:
         self._shares: dict[Hashable, _Share] = {}
 
     @asynccontextmanager
-    async def open(self, sender: CallSender) -> "AsyncIterator[OpenCall]":
+    async def open(self, sender: CallSender, *, streams: bool = False) -> "AsyncIterator[OpenCall]":
         """Counts a call while it is open, and reserves room for its messages.
+
+        Args:
+            sender: The account to charge.
+            streams: Whether it is a stream of transactions.
 
         Raises:
             LedgerError: OVERLOADED.
@@ -143,7 +150,10 @@ class Intake:
         share = self._shares.get(caller) or self._shares.setdefault(caller, _Share(party))
         if len(share.calls) >= self._calls_each:
             raise _overloaded(f"{len(share.calls)} calls of this caller are open")
+        if streams and share.streams * self.message_bytes >= self._bytes_each * _STREAMS_SHARE:
+            raise _overloaded(f"{share.streams} streams of this caller are open")
         open_call = OpenCall(self, share, check)
+        share.streams += streams
         self._calls.take(party, 1)
         share.calls.add(open_call)
         try:
@@ -155,6 +165,7 @@ class Intake:
                 open_call.keep(0)
         finally:
             self._calls.take(party, -1)
+            share.streams -= streams
             share.calls.remove(open_call)
             if not share.calls:
                 del self._shares[caller]
