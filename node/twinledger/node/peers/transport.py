@@ -1,4 +1,4 @@
-"""Streams between nodes: one outgoing stream to each peer, with a bounded queue in front of it.
+"""Streams between nodes: one outgoing stream to each peer, with its `Outbox` in front of it.
 
 Consensus tolerates lost messages, so a full queue or a broken stream drops them and notifies the
 core; sending never waits. Bytes and messages are bounded per peer. Peers are added, removed and
@@ -9,7 +9,6 @@ import asyncio
 import itertools
 import logging
 import math
-from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -23,17 +22,13 @@ from twinledger.consensus import Message, NodeId
 from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import SIGNAL_S, Clock
-from twinledger.node.peers import consensus_wire
-from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
+from twinledger.node.peers.bounds import read_answer
 from twinledger.node.peers.dialling import Dialling, Endpoint
-from twinledger.node.peers.holding import Holding
+from twinledger.node.peers.outbox import Outbox
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.v1.peer_service_pb2 import (
     DESCRIPTOR,
     ClockSignal,
-    ConsensusBatch,
-    ConsensusMessage,
-    CosignatureBatch,
     ExchangeRequest,
     ExchangeResponse,
     FetchSnapshotRequest,
@@ -47,9 +42,6 @@ from twinledger.v1.peer_service_pb2 import (
 )
 
 PROTOCOL_VERSION: Final = 1
-MAX_QUEUED_MESSAGES: Final = 4096
-MAX_QUEUED_BYTES: Final = 32 << 20
-MAX_BATCH_BYTES: Final = 4 << 20
 _FIRST_RETRY_S: Final = 0.05
 _LAST_RETRY_S: Final = 1.0
 _ASK_TIMEOUT_S: Final = 5.0
@@ -120,19 +112,7 @@ class Peer:
     """Whether it has already been logged as unreachable."""
     _last_fault: str = ""
     _fault_logged_s: float = -math.inf
-    _queue: deque[ConsensusMessage] = field(default_factory=deque)
-    """Messages are queued in encoded form, so that their full size is counted."""
-    _cosignatures: deque[HeadCosignature] = field(
-        default_factory=lambda: deque(maxlen=COSIGNATURES_MAX)
-    )
-    _asks: bool = False
-    """Whether the next batch of cosignatures asks for the peer's own."""
-    _hurries: bool = False
-    """Whether it says that somebody here waits for a certificate."""
-    _leadership_call: LeadershipCall | None = None
     _clock_signal_due: bool = False
-    _queued_bytes: int = 0
-    _filled: asyncio.Event = field(default_factory=asyncio.Event)
     _redial: asyncio.Event = field(default_factory=asyncio.Event)
     _channel: grpc.aio.Channel | None = None
     _endpoint: Endpoint | None = None
@@ -140,11 +120,11 @@ class Peer:
     """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
     _diagnosis: "asyncio.Task[None] | None" = None
-    holding: Holding = field(init=False)
+    outbox: Outbox = field(init=False)
 
     def __post_init__(self) -> None:
-        """Has messages that can wait held back before the queue."""
-        self.holding = Holding(self._enqueue)
+        """Creates the outbox, whose losses are reported like those of the stream."""
+        self.outbox = Outbox(lambda: self.callbacks.lost(self.node_id))
 
     @property
     def address(self) -> str:
@@ -157,19 +137,7 @@ class Peer:
 
     def send(self, message: Message) -> None:
         """Queues a message, or drops it if the queue is full."""
-        self.holding.send(message)
-
-    def _enqueue(self, message: Message) -> None:
-        wire = consensus_wire.encode(message)
-        size = wire.ByteSize()
-        if len(self._queue) >= MAX_QUEUED_MESSAGES or (
-            self._queue and self._queued_bytes + size > MAX_QUEUED_BYTES
-        ):
-            self.callbacks.lost(self.node_id)
-            return
-        self._queue.append(wire)
-        self._queued_bytes += size
-        self._filled.set()
+        self.outbox.holding.send(message)
 
     def heard(self) -> None:
         """Called when the peer has greeted us: it is up, so it is dialled at once."""
@@ -179,27 +147,23 @@ class Peer:
     def cosign(self, cosignatures: Sequence[HeadCosignature], *, asks: bool = False) -> None:
         """Queues cosignatures, and maybe asks for the peer's. Dropped while the stream is down."""
         if self.connected:
-            self._cosignatures.extend(cosignatures)
-            self._asks |= asks
-            self._filled.set()
+            self.outbox.add_cosignatures(cosignatures, asks=asks)
 
     def hurry(self) -> None:
         """Tells the peer that somebody here waits for a certificate."""
         if self.connected:
-            self._hurries = True
-            self._filled.set()
+            self.outbox.add_cosignatures((), hurries=True)
 
     def call_leadership(self, call: LeadershipCall) -> None:
         """Queues a call for another leader, replacing any that is still queued."""
         if self.connected:
-            self._leadership_call = call
-            self._filled.set()
+            self.outbox.add_leadership_call(call)
 
     def send_clock_signal(self) -> None:
         """Queues a clock signal, which is created at the moment it is sent."""
         if self.connected:
             self._clock_signal_due = True
-            self._filled.set()
+            self.outbox.filled.set()
 
     def receive_clock_signal(self, signal: ClockSignal) -> None:
         """Accepts the peer's clock signal; ignored while our stream to it is down."""
@@ -391,7 +355,7 @@ class Peer:
             # After the peer disconnects, gRPC keeps waiting for messages to send, and would consume
             # those of the next stream.
             self._streams += 1
-            self._filled.set()
+            self.outbox.filled.set()
 
     def _greeted(self, hello: PeerHello) -> None:
         if hello.node_id != self.node_id:
@@ -443,48 +407,17 @@ class Peer:
             if self._clock_signal_due:
                 self._clock_signal_due = False
                 yield ExchangeRequest(clock_signal=self.clock.signal(self.node_id))
-            if self._queue:
-                yield ExchangeRequest(consensus=ConsensusBatch(messages=self._take_batch()))
-                continue
-            if self._cosignatures or self._asks or self._hurries:
-                batch = CosignatureBatch(
-                    cosignatures=self._cosignatures, asks=self._asks, hurries=self._hurries
-                )
-                self._cosignatures.clear()
-                self._asks = self._hurries = False
-                yield ExchangeRequest(cosignatures=batch)
-                continue  # more may have been queued while it was sent
-            if self._leadership_call is not None:
-                call, self._leadership_call = self._leadership_call, None
-                yield ExchangeRequest(leadership_call=call)
-                continue
-            self._filled.clear()
-            await self._filled.wait()
-
-    def _take_batch(self) -> list[ConsensusMessage]:
-        """Dequeues a bounded batch: one gRPC message costs more than many consensus messages."""
-        batch, size, entries = list[ConsensusMessage](), 0, 0
-        while self._queue:
-            message = self._queue[0]
-            size += message.ByteSize()
-            entries += 1 + len(message.append.entries)
-            if batch and (size > MAX_BATCH_BYTES or entries > MESSAGES_MAX):
-                break
-            self._queue.popleft()
-            self._queued_bytes -= message.ByteSize()
-            batch.append(message)
-        return batch
+            if (request := self.outbox.take()) is not None:
+                yield request
+            else:
+                self.outbox.filled.clear()
+                await self.outbox.filled.wait()
 
     def _disconnect(self) -> None:
         """Drops everything queued: it would be stale by the time the peer is back."""
         self.connected = False
-        self.holding.reset()
-        self._queue.clear()
-        self._cosignatures.clear()
-        self._asks = self._hurries = False
-        self._leadership_call = None
+        self.outbox.clear()
         self._clock_signal_due = False
-        self._queued_bytes = 0
         self.clock.lost(self.node_id)
         self.callbacks.lost(self.node_id)
 
@@ -510,7 +443,7 @@ class Transport:
     def announce_at_once(self) -> None:
         """Holds back no commit from any peer for a while: a certificate needs them to execute."""
         for peer in self.peers.values():
-            peer.holding.hurry()
+            peer.outbox.holding.hurry()
 
     def round_trips(self) -> dict[NodeId, float]:
         """Returns how many seconds a message takes to each connected node and back.

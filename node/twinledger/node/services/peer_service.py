@@ -210,7 +210,7 @@ class PeerService:
         """Accepts transactions that a follower's clients submitted."""
         follower = self._recognize(request.hello, certificate)
         if follower in self.replica.transport.peers:  # its clients wait for their outcomes
-            self.replica.transport.peers[follower].holding.hurry()
+            self.replica.transport.peers[follower].outbox.holding.hurry()
         most = [max(_REFUSED_COST_S, _REFUSED_BYTE_COST_S * len(r)) for r in request.transactions]
         async with self._forwarding[follower]:
             await self._turn(self.call_shares, follower, sum(most))

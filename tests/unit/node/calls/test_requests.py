@@ -21,7 +21,8 @@ from twinledger.node.calls.handlers import RequestType
 from twinledger.node.message_parts import PARTS_MAX, UNCOUNTED_BYTES
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
 from twinledger.node.peers.dialling import Dialling
-from twinledger.node.peers.transport import MAX_QUEUED_MESSAGES, Peer
+from twinledger.node.peers.outbox import MAX_QUEUED_MESSAGES
+from twinledger.node.peers.transport import Peer
 from twinledger.node.services.ledger_service import MAX_BATCH
 from twinledger.v1 import (
     consortium_service_pb2,
@@ -156,13 +157,11 @@ def test_everything_queued_for_a_peer_is_sent_in_messages_that_it_accepts(
     for message in queued:
         peer.send(message)
     taken = 0
-    while peer._queue:
-        batch = peer_service_pb2.ConsensusBatch(messages=peer._take_batch())
-        request = peer_service_pb2.ExchangeRequest(consensus=batch)
+    while (request := peer.outbox.take()) is not None:
         request_type(EXCHANGE).parse(request.SerializeToString())
-        taken += len(batch.messages)
+        taken += len(request.consensus.messages)
     assert taken == len(queued)
-    assert peer._queued_bytes == 0
+    assert peer.outbox._message_bytes == 0
 
 
 def test_as_many_cosignatures_as_may_wait_are_taken_at_once() -> None:

@@ -189,7 +189,7 @@ def test_a_node_that_is_alarmed_alone_keeps_following() -> None:
         assert [
             warning for warning in watching.warnings() if "calling to replace leader" in warning
         ]
-        assert node.replica.transport.peers[BEFORE]._leadership_call is not None
+        assert node.replica.transport.peers[BEFORE].outbox._leadership_call is not None
 
     run_story(story)
 
@@ -306,10 +306,10 @@ def test_a_node_long_without_a_leader_joins_the_calls_of_nodes_that_have_one() -
         watching.received(BEFORE, call)
         for _ in range(60):
             watching.look()
-            assert peer._leadership_call is None
+            assert peer.outbox._leadership_call is None
             node.replica.bans.tick(None)
         watching.look()
-        assert peer._leadership_call == call
+        assert peer.outbox._leadership_call == call
 
     run_story(story)
 

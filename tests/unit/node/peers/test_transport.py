@@ -21,7 +21,8 @@ from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import Clock
 from twinledger.node.peers.dialling import Dialling, Endpoint
-from twinledger.node.peers.transport import MAX_QUEUED_BYTES, Peer, Transport
+from twinledger.node.peers.outbox import MAX_QUEUED_BYTES
+from twinledger.node.peers.transport import Peer, Transport
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.peer_service_pb2_grpc import (
@@ -322,7 +323,7 @@ async def test_a_stream_that_the_peer_ended_takes_no_message_of_the_next_one() -
     await peer._exchange(channel)
     peer.send(ReadResponse(OTHER, PEER, Term(1), bytes(16), Index(1)))
     assert [request.hello async for request in streams[0]] == [HELLO]
-    assert len(peer._queue) == 1
+    assert len(peer.outbox._messages) == 1
 
 
 @looped

@@ -1,0 +1,110 @@
+"""What waits to be sent to one peer, and in which order it leaves.
+
+Consensus messages go first, then cosignatures, then a call for another leader. Each kind is
+bounded, and adding never waits.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from twinledger.consensus import Message
+from twinledger.node.peers import consensus_wire
+from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX
+from twinledger.node.peers.holding import Holding
+from twinledger.v1.peer_service_pb2 import (
+    ConsensusBatch,
+    ConsensusMessage,
+    CosignatureBatch,
+    ExchangeRequest,
+    HeadCosignature,
+    LeadershipCall,
+)
+
+MAX_QUEUED_MESSAGES: Final = 4096
+MAX_QUEUED_BYTES: Final = 32 << 20
+MAX_BATCH_BYTES: Final = 4 << 20
+
+
+class Outbox:
+    """The queues in front of the stream to one peer.
+
+    Attributes:
+        holding: Takes the consensus messages, and queues each unless a later one replaces it.
+        filled: Set when something is added; the stream clears it before it waits.
+    """
+
+    def __init__(self, lost: Callable[[], None]) -> None:
+        """Calls `lost` for each consensus message that finds the queue full."""
+        self.holding: Final = Holding(self._add_message)
+        self.filled: Final = asyncio.Event()
+        self._lost = lost
+        self._messages = deque[ConsensusMessage]()  # encoded, so that their full size is counted
+        self._message_bytes = 0
+        self._cosignatures = deque[HeadCosignature](maxlen=COSIGNATURES_MAX)
+        self._asks = self._hurries = False
+        self._leadership_call: LeadershipCall | None = None
+
+    def _add_message(self, message: Message) -> None:
+        wire = consensus_wire.encode(message)
+        size = wire.ByteSize()
+        if len(self._messages) >= MAX_QUEUED_MESSAGES or (
+            self._messages and self._message_bytes + size > MAX_QUEUED_BYTES
+        ):
+            self._lost()
+            return
+        self._messages.append(wire)
+        self._message_bytes += size
+        self.filled.set()
+
+    def add_cosignatures(
+        self, cosignatures: Sequence[HeadCosignature], *, asks: bool = False, hurries: bool = False
+    ) -> None:
+        """Queues cosignatures, and sets these flags of the next `CosignatureBatch`."""
+        self._cosignatures.extend(cosignatures)
+        self._asks |= asks
+        self._hurries |= hurries
+        self.filled.set()
+
+    def add_leadership_call(self, call: LeadershipCall) -> None:
+        """Queues a call for another leader, replacing any that is still queued."""
+        self._leadership_call = call
+        self.filled.set()
+
+    def take(self) -> ExchangeRequest | None:
+        """Removes and returns the next message of the stream; None if nothing is queued."""
+        if self._messages:
+            return ExchangeRequest(consensus=ConsensusBatch(messages=self._take_messages()))
+        if self._cosignatures or self._asks or self._hurries:
+            batch = CosignatureBatch(
+                cosignatures=self._cosignatures, asks=self._asks, hurries=self._hurries
+            )
+            self._cosignatures.clear()
+            self._asks = self._hurries = False
+            return ExchangeRequest(cosignatures=batch)
+        call, self._leadership_call = self._leadership_call, None
+        return None if call is None else ExchangeRequest(leadership_call=call)
+
+    def _take_messages(self) -> list[ConsensusMessage]:
+        """Dequeues a bounded batch: one gRPC message costs more than many consensus messages."""
+        batch, size, entries = list[ConsensusMessage](), 0, 0
+        while self._messages:
+            message = self._messages[0]
+            size += message.ByteSize()
+            entries += 1 + len(message.append.entries)
+            if batch and (size > MAX_BATCH_BYTES or entries > MESSAGES_MAX):
+                break
+            self._messages.popleft()
+            self._message_bytes -= message.ByteSize()
+            batch.append(message)
+        return batch
+
+    def clear(self) -> None:
+        """Drops everything that is held or queued."""
+        self.holding.reset()
+        self._messages.clear()
+        self._message_bytes = 0
+        self._cosignatures.clear()
+        self._asks = self._hurries = False
+        self._leadership_call = None
