@@ -10,7 +10,6 @@ from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 
 from tests.unit.ledger.refusals import only_refused, refused
-from tests.unit.node.callbacks import peer_callbacks
 from tests.unit.node.declared import DECLARED
 from tests.unit.node.peers.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
 from twinledger.consensus import NodeId
@@ -20,9 +19,7 @@ from twinledger.ledger.limits import RANGES
 from twinledger.node.calls.handlers import RequestType
 from twinledger.node.message_parts import PARTS_MAX, UNCOUNTED_BYTES
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
-from twinledger.node.peers.dialling import Dialling
-from twinledger.node.peers.outbox import MAX_QUEUED_MESSAGES
-from twinledger.node.peers.transport import Peer
+from twinledger.node.peers.outbox import MAX_QUEUED_MESSAGES, Outbox
 from twinledger.node.services.ledger_service import MAX_BATCH
 from twinledger.v1 import (
     consortium_service_pb2,
@@ -153,15 +150,15 @@ def append(*entries: Any) -> Any:
 def test_everything_queued_for_a_peer_is_sent_in_messages_that_it_accepts(
     queued: list[Any],
 ) -> None:
-    peer = Peer(NodeId("b"), Dialling("", None), peer_callbacks())
+    outbox = Outbox(lambda: pytest.fail("a message was dropped"))
     for message in queued:
-        peer.send(message)
+        outbox.holding.queue(message)  # none is held back
     taken = 0
-    while (request := peer.outbox.take()) is not None:
+    while (request := outbox.take()) is not None:
         request_type(EXCHANGE).parse(request.SerializeToString())
         taken += len(request.consensus.messages)
     assert taken == len(queued)
-    assert peer.outbox._message_bytes == 0
+    assert outbox._message_bytes == 0
 
 
 def test_as_many_cosignatures_as_may_wait_are_taken_at_once() -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Collection
-from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -100,7 +99,7 @@ def test_an_abandoned_leader_gets_the_full_time_when_it_comes_back():
 
 
 def test_an_alarm_says_what_the_leader_refused():
-    alarm, refused = OrderAlarm(WITHIN_S), replace(waiting(0), refusal=("before", "BAD_SIGNATURE"))
+    alarm, refused = OrderAlarm(WITHIN_S), waiting(0)._replace(refusal=("before", "BAD_SIGNATURE"))
     alarm.look(0, LED, refused)
     alarm.look(10, LED, refused)
     assert alarm.standing is not None
@@ -116,7 +115,7 @@ def test_a_node_that_is_behind_accuses_nobody_before_it_knows_what_was_ordered()
 
 
 def test_a_node_that_stays_behind_looks_for_each_transaction_anew():
-    alarm, later = OrderAlarm(WITHIN_S), replace(waiting(11), id=TransactionId(b"later" * 8))
+    alarm, later = OrderAlarm(WITHIN_S), waiting(11)._replace(id=TransactionId(b"later" * 8))
     alarm.look(0, LED, waiting(0))
     assert not alarm.look(10, LED, waiting(0), committed=900, executed=500)
     assert not alarm.look(30, LED, later, committed=2_000, executed=901)
@@ -124,7 +123,7 @@ def test_a_node_that_stays_behind_looks_for_each_transaction_anew():
 
 
 def test_a_leader_has_longer_for_a_transaction_that_entered_a_pool_filled_by_others():
-    alarm, behind = OrderAlarm(WITHIN_S), replace(waiting(0), backlog_s=2.5)
+    alarm, behind = OrderAlarm(WITHIN_S), waiting(0)._replace(backlog_s=2.5)
     alarm.look(0, LED, behind, nodes=4)
     assert not alarm.look(19, LED, behind, nodes=4)
     assert alarm.look(20, LED, behind, nodes=4)
