@@ -20,11 +20,15 @@ from twinledger.ledger.trees.state_tree_page import (
     hash_value,
     leaf_hash,
     make_leaf,
+    page_hash,
     page_key,
     path_of,
     replace_slots,
     split_page_key,
 )
+
+TOP = page_key(1, b"")
+FIRST_LEAF = make_leaf(bytes(32), bytes(32))
 
 keys = st.integers(0, 40).map(lambda n: b"key/%d" % n)
 values = st.integers(0, 3).map(lambda n: b"%d" % n)
@@ -167,21 +171,28 @@ def test_a_substituted_page_is_detected():
 @given(st.dictionaries(keys, values))
 def test_a_page_comes_back_from_its_bytes(state: dict[bytes, bytes]):
     tree = MemoryPages()
-    for page in tree.change(state).pages.values():
-        assert decode_page(encode_page(page)) == page
+    for key, page in tree.change(state).pages.items():
+        assert decode_page(key, encode_page(page)) == page
 
 
 @pytest.mark.parametrize("cut", [0, 3, 15, 16, 35, -1, None])
 def test_bytes_that_are_no_page_are_malformed(cut: int | None):
-    raw = replace_slots(
-        EMPTY_PAGE, {0: make_leaf(path_of(b"a"), bytes(32)), 9: Branch(bytes(32), 7).pack()}
-    )
+    raw = encode_page(replace_slots(EMPTY_PAGE, {0: FIRST_LEAF, 9: Branch(bytes(32), 7).pack()}))
+    decode_page(TOP, raw)
     with refused(Code.MALFORMED):
-        decode_page(encode_page(raw)[:cut] if cut is not None else encode_page(raw) + b"\0")
+        decode_page(TOP, raw[:cut] if cut is not None else raw + b"\0")
 
 
 def test_a_slot_has_one_of_three_sizes():
-    page = encode_page(replace_slots(EMPTY_PAGE, {0: make_leaf(path_of(b"a"), bytes(32))}))
+    page = encode_page(replace_slots(EMPTY_PAGE, {0: FIRST_LEAF}))
     for size in (1, 39, 64, 255):
         with refused(Code.MALFORMED):
-            decode_page(page[:15] + bytes([size]) + page[16:])
+            decode_page(TOP, page[:15] + bytes([size]) + page[16:])
+
+
+def test_a_leaf_in_another_slot_is_noticed_although_the_hash_is_the_same():
+    """Otherwise the next change of its key would add a second leaf, and give another root."""
+    right, moved = [replace_slots(EMPTY_PAGE, {slot: FIRST_LEAF}) for slot in (0, 1)]
+    assert page_hash(right) == page_hash(moved)
+    with refused(Code.MALFORMED):
+        decode_page(TOP, encode_page(moved))

@@ -66,7 +66,7 @@ class MemoryPages:
     def _take(self, done: TreeUpdate) -> TreeUpdate:
         self.newest = Branch(done.root, self._height)
         # As the database keeps them: a page comes back from its bytes.
-        self.pages |= {key: decode_page(encode_page(page)) for key, page in done.pages.items()}
+        self.pages |= {key: decode_page(key, encode_page(page)) for key, page in done.pages.items()}
         return done
 
     @property

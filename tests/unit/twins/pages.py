@@ -40,7 +40,9 @@ class TwinPages:
         root = writer.change_twin(PUMP, *self.root, leaves)
         for key in writer.stale:
             del self.pages[key]
-        self.pages |= {key: decode_page(encode_page(page)) for key, page in writer.pages.items()}
+        self.pages |= {
+            key: decode_page(key, encode_page(page)) for key, page in writer.pages.items()
+        }
         if root == self.root.hash:
             assert not writer.pages
             assert not writer.stale

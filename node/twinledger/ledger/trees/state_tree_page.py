@@ -182,12 +182,16 @@ def encode_page(page: Page) -> bytes:
     return bytes(sizes) + b"".join(stored)
 
 
-def decode_page(raw: bytes) -> Page:
-    """Reads a stored page and hashes it again, so that its hash covers all of it.
+def decode_page(key: PageKey, raw: bytes) -> Page:
+    """Reads a stored page and hashes it again, so that its hash covers its subtrees.
+
+    A leaf could move to a free slot nearby without changing any hash, so its slot is checked.
 
     Raises:
         LedgerError: MALFORMED, when it is no page.
     """
+    digit = len(split_page_key(key)[1])
+    byte, shift = digit >> 1, 0 if digit & 1 else 4  # as `slot_of`, once for all leaves
     subtrees = list(EMPTY_PAGE)
     nodes: list[int] = []
     offset = WIDTH
@@ -197,6 +201,8 @@ def decode_page(raw: bytes) -> Page:
             continue
         if size == LEAF_SIZE:
             content = raw[offset : offset + 64]
+            if len(content) <= byte or content[byte] >> shift & 15 != slot:
+                raise LedgerError(Code.MALFORMED, "a page of the state tree has a misplaced leaf")
             subtrees[WIDTH + slot] = sha256(_LEAF + content).digest() + content
             offset += 64
         elif size == BRANCH_SIZE:

@@ -67,18 +67,18 @@ class Tolerance:
         if self.start == 0:
             return False
         if kind in _OF_TREES and not old:
-            return self._renamed(kind, value) == self._renamed(kind, record)
+            return self._renamed(key, value) == self._renamed(key, record)
         if kind in _OF_TREES or key in (OLDEST_KEY, KEPT_CHANGES_KEY):
             return True
         return old and value is None and kind in b"tow"
 
-    def _renamed(self, kind: bytes, record: bytes | None) -> object:
+    def _renamed(self, key: bytes, record: bytes | None) -> object:
         """Returns a tree record with the heights of older pages replaced by the start height."""
         if record is None:
             return None
         try:
-            if kind == PAGE_PREFIX:
-                return rename_branches(decode_page(record), self._height)
+            if key.startswith(PAGE_PREFIX):
+                return rename_branches(decode_page(key[1:], record), self._height)
             return sorted(map(self._key, decode_list(record)))
         except LedgerError:
             return record  # undecodable, so it equals no decoded record

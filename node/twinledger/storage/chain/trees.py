@@ -96,7 +96,7 @@ class ChainTrees:
         if record is None:
             raise damaged(f"{_page_name(key)} is missing", REBUILD_CHAIN)
         try:
-            return decode_page(record)
+            return decode_page(key, record)
         except LedgerError as error:
             raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 

@@ -336,7 +336,7 @@ class _Pages:
         self._view = view
 
     def tree_page(self, key: PageKey) -> Page:
-        return decode_page(self._view.get(PAGE_PREFIX + key) or b"")
+        return decode_page(key, self._view.get(PAGE_PREFIX + key) or b"")
 
 
 class _HistoryBuilder:
