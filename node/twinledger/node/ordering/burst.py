@@ -3,7 +3,7 @@
 gRPC hands over one call for each turn of the event loop and keeps the others out of sight. If the
 first few were ordered at once, their block would make the turns long, the next block would be as
 small, and hundreds of waiting calls would each pay a block's fixed cost. So nothing is passed on
-while calls keep coming, up to a bound.
+while calls keep coming, up to a bound. What has waited through one burst never waits for the next.
 """
 
 import asyncio
@@ -27,9 +27,15 @@ class Burst:
         self._is_executing = is_executing
         self._ended = ended
         self._arrivals = 0
+        self._is_due = False
+        """Whether a burst has ended since everything was last passed on."""
 
     def __bool__(self) -> bool:
-        return self._arrivals > 0
+        return self._arrivals > 0 and not self._is_due
+
+    def passed_on(self) -> None:
+        """Notes that no transaction is left waiting, so that later ones may wait for a burst."""
+        self._is_due = False
 
     def arrived(self) -> None:
         """Notes a single transaction that found others pending. A lone one never waits."""
@@ -46,5 +52,5 @@ class Burst:
         if goes_on and waits < WAITS_MAX:
             self._wait(waits + 1)
         else:
-            self._arrivals = 0
+            self._arrivals, self._is_due = 0, True
             self._ended()

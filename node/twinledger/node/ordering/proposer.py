@@ -143,6 +143,7 @@ class Proposer:
                 while (leader := self._leader_elsewhere()) is not None and self._may_call():
                     again = self._try_again()
                     if not self.pool.waiting:
+                        self.burst.passed_on()
                         break
                     call = self._next_call(again=again)
                     peer = self.replica.transport.peers[leader]
@@ -166,6 +167,8 @@ class Proposer:
             work, height = sum(p.work for p in pending), self.replica.core.last_index
             self._in_flight.append(_Proposed(self.pool.leadership, height, work, self.pool.now_s()))
             proposed = True
+        if not self.pool.waiting:
+            self.burst.passed_on()
         if proposed:
             self.replica.advance()
 
@@ -235,6 +238,7 @@ class Proposer:
         part = self._forward_part
         pending = self.pool.take(_FORWARD_TRANSACTIONS // part, FORWARD_BYTES // part, WORK_MAX)
         if not self.pool.waiting:
+            self.burst.passed_on()
             self._next_call_s = self.pool.now_s() + _CALL_INTERVAL_S
             asyncio.get_running_loop().call_later(_CALL_INTERVAL_S, self._waiting.set)
         return _Call(pending, sum(len(each.raw) for each in pending), part, again)

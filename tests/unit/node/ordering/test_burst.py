@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.client.looped import looped
+from tests.unit.client.looped import looped, until
+from tests.unit.node.ordering.test_proposer import Leader
 from tests.unit.node.ordering.test_submission import CALLER, world
+from twinledger.node.ordering import burst as bursts
 from twinledger.node.ordering.burst import WAITS_MAX, Burst
 
 
@@ -73,3 +75,26 @@ async def test_the_pause_that_execution_causes_does_not_end_a_burst(
     assert burst
     timers.fire()
     assert not burst
+
+
+@looped
+async def test_a_follower_forwards_although_each_burst_is_followed_by_the_next(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One transaction, repeated at every turn, kept all from the leader, which was then blamed."""
+    monkeypatch.setattr(bursts, "QUIET_S", 0)
+    with world(tmp_path) as here:
+        leader, repeated = Leader(here.node, lambda _: []), here.transaction("repeated")
+        await here.submission.submit([repeated], CALLER)
+        forwarding = asyncio.create_task(here.node.proposer.run())
+        await until(lambda: bool(leader.batches))
+        here.node.add(b"of another caller")
+        leader.now_s += 1
+        async with asyncio.TaskGroup() as calls:
+            for _ in range(5 * WAITS_MAX):
+                # As with two streams: the next arrival is scheduled before this one wakes anybody.
+                calls.create_task(here.submission.submit([repeated], CALLER))
+                await here.submission.submit([repeated], CALLER)
+                await asyncio.sleep(0)
+            forwarding.cancel()
+        assert leader.batches == [[repeated], [b"of another caller"]]
