@@ -26,15 +26,14 @@ class Pauses:
 
     async def pause(self) -> None:
         """Waits until the next round may begin."""
-        if asyncio.get_running_loop().time() < self._hurry_until_s:
-            return
+        if asyncio.get_running_loop().time() >= self._hurry_until_s:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self.pause_s):
+                    await self._ended.wait()
         self._ended.clear()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self.pause_s):
-                await self._ended.wait()
 
     def end(self) -> None:
-        """Ends the current pause, if there is one."""
+        """Ends the current pause, or else the next: a round may be under way."""
         self._ended.set()
 
     def hurry(self) -> None:

@@ -77,3 +77,14 @@ def test_a_pause_ends_before_more_heads_wait_than_are_signed_at_once() -> None:
         assert await execute(network, 2 * MAX_BATCH) - certified(network) < MAX_BATCH
 
     run_story(story)
+
+
+def test_a_pause_that_is_ended_during_the_round_before_it_does_not_begin() -> None:
+    async def story() -> None:
+        pauses = Pauses()
+        pauses.end()
+        async with asyncio.timeout(PAUSE_S / 2):
+            await pauses.pause()
+
+    with virtual_time() as loop:
+        loop.run_until_complete(story())
