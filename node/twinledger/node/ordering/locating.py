@@ -6,11 +6,12 @@ thread reads, and the blocks that are executed meanwhile are added to its answer
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from collections.abc import AsyncIterator, Hashable, Iterable, Sequence
+from contextlib import asynccontextmanager, nullcontext
 
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.preparation import MAX_INLINE
+from twinledger.node.ordering.turns import Line
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
 
@@ -23,34 +24,37 @@ class Locating:
     def __init__(self, chain: ChainReader) -> None:
         """Has no lookup open yet."""
         self._chain = chain
-        self._clients = asyncio.Semaphore(2)  # leaves threads for peers and for other work
-        self._open: dict[object, Locations] = {}
+        self._clients = Line(2)  # leaves threads for peers and for other work
+        self._open: dict[object, tuple[set[TransactionId], Locations]] = {}
 
-    @contextmanager
-    def following(self) -> Iterator[Locations]:
-        """Yields a table that gains the transactions of each executed block, while entered."""
-        key = object()
-        self._open[key] = {}
+    @asynccontextmanager
+    async def following(
+        self, transaction_ids: Sequence[TransactionId], party: Hashable = None
+    ) -> AsyncIterator[Locations]:
+        """Yields the locations of those that are in blocks, and keeps them current while entered.
+
+        A few are read at once. Otherwise a client's `party` waits for its turn; a peer has none.
+        """
+        key, locations = object(), Locations()
+        self._open[key] = set(transaction_ids), locations
         try:
-            yield self._open[key]
+            if len(transaction_ids) <= MAX_INLINE:
+                locations.update(self._read(transaction_ids))
+            else:
+                async with nullcontext() if party is None else self._clients.turn(party):
+                    locations.update(await asyncio.to_thread(self._read, transaction_ids))
+            yield locations
         finally:
             del self._open[key]
 
     def executed(self, height: int, consumed: Iterable[tuple[TransactionId, int]]) -> None:
         """Adds a stored block's transactions to the tables, before any of them is settled."""
         if self._open:
-            new = {each: Location(height, index) for each, index in consumed}
-            for locations in self._open.values():
-                locations.update(new)
-
-    async def read(
-        self, transaction_ids: Sequence[TransactionId], *, of_peer: bool = False
-    ) -> Locations:
-        """Returns the locations of those that are in stored blocks. A few are read at once."""
-        if len(transaction_ids) <= MAX_INLINE:
-            return self._read(transaction_ids)
-        async with nullcontext() if of_peer else self._clients:
-            return await asyncio.to_thread(self._read, transaction_ids)
+            indexes = dict(consumed)
+            in_block = set(indexes)
+            for wanted, locations in self._open.values():
+                for each in wanted & in_block:
+                    locations[each] = Location(height, indexes[each])
 
     def _read(self, transaction_ids: Sequence[TransactionId]) -> Locations:
         return {

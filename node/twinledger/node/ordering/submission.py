@@ -32,7 +32,7 @@ from twinledger.node.ordering.locating import Locating, Locations
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
-from twinledger.node.ordering.turns import Account, in_pieces
+from twinledger.node.ordering.turns import Account, Line, in_pieces
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
@@ -106,7 +106,7 @@ class Submission:
     may have forgotten those that expired before it started.
     """
     _expired: "OrderedDict[TransactionId, None]" = field(default_factory=OrderedDict)
-    _admitting: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _admitting: Line = field(default_factory=lambda: Line(1))
     """Held across a turn of the event loop, so that each admits one piece of a batch, however
     many streams are open. Longer turns would delay the heartbeats until another leader is elected.
     """
@@ -133,8 +133,7 @@ class Submission:
         held = deque(reserved or [0] * len(raws))
         try:
             prepared = await self._prepared(raws, caller)
-            with self._locating.following() as locations:
-                locations.update(await self._locating.read(_ids(prepared)))
+            async with self._locating.following(_ids(prepared), caller.party) as locations:
                 statuses = await self._submit_all(prepared, locations, caller, held)
         finally:
             self.pool.release(caller, sum(held))
@@ -156,7 +155,7 @@ class Submission:
         statuses = list[_Submitted]()
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
-                async with self._admitting:
+                async with self._admitting.turn(caller.party):
                     await asyncio.sleep(0)
             piece, block = prepared[begin : begin + ADMITTED_AT_ONCE], self._next_block()
             parts = [held.popleft() for _ in piece]
@@ -192,8 +191,7 @@ class Submission:
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.feed.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
-        with self._locating.following() as locations:
-            locations.update(await self._locating.read(_ids(prepared), of_peer=True))
+        async with self._locating.following(_ids(prepared)) as locations:
             block = self._next_block()
             async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
                 try:

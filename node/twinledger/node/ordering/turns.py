@@ -3,12 +3,13 @@
 A party or member may cause a fixed cost per turn. One that causes more goes into debt and misses
 turns (deficit round robin, Shreedhar and Varghese, 1995). So parties get equal shares, however many
 members they have and however costly their items are. `in_pieces` makes long work take turns with
-the other tasks of the event loop.
+the other tasks of the event loop, and `Line` lets parties take turns at a step that few may be in.
 """
 
 import asyncio
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import AsyncIterator, Callable, Hashable, Iterable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
@@ -116,6 +117,21 @@ class Turns(Generic[Item]):
                 return queue
             queue.credit += self._turn
             queues.move_to_end(name)
+
+
+class Line:
+    """Lets a few tasks in at a time. Each waits behind at most one of every other party."""
+
+    def __init__(self, at_once: int) -> None:
+        """Has room for `at_once` tasks, of different parties."""
+        self._room = asyncio.Semaphore(at_once)
+        self._parties = defaultdict[Hashable, asyncio.Lock](asyncio.Lock)
+
+    @asynccontextmanager
+    async def turn(self, party: Hashable) -> AsyncIterator[None]:
+        """Waits for a party's turn, which lasts while the context is entered."""
+        async with self._parties[party], self._room:
+            yield
 
 
 async def in_pieces(items: Iterable[Element], size: int = PIECE) -> AsyncIterator[Element]:

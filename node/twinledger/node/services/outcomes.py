@@ -6,6 +6,9 @@ a sequence number and an outcome, and outcomes are delivered in the order they b
 A stream is read as fast as it arrives: each transaction either gets room in the pool and is queued
 for admission, or is refused unparsed. So an overload does not pile up in the client's connection,
 and whatever has queued meanwhile is admitted as one batch.
+
+Reserved room must be freed soon, or the leader would refuse what followers forward, and be blamed.
+So while a call holds any, it waits for nothing that its caller can drag out.
 """
 
 import asyncio
@@ -56,7 +59,9 @@ class Outcomes:
         self._caller = caller
         self._offered = deque[_Offered]()
         self._unadmitted = 0
-        """The number of transactions that are queued or being admitted."""
+        """The number of transactions that are queued, being admitted, or in `_in_blocks`."""
+        self._in_blocks = list[tuple[int, TransactionId, int, Location]]()
+        """Those that are on the ledger, and whose outcomes are yet to be read."""
         self._subscribed: dict[int, tuple[TransactionId, Callable[[Outcome], None]]] = {}
         self._certifying: dict[int, tuple[int, Callable[[], None]]] = {}
         self._results: list[Result] = []
@@ -76,20 +81,20 @@ class Outcomes:
     def offer(self, raws: Sequence[bytes], first: int, wait_for: int) -> None:
         """Queues for `admit` the transactions that get room in the pool, and refuses the rest.
 
-        Their sequence numbers begin at `first`. One that is pending already needs no room.
+        Their sequence numbers begin at `first`. One that is pending already needs no room, and
+        without room it is not queued either.
         """
         pool = self._submission.pool
         parts = pool.reserve(self._caller, raws)
-        offered = [(first + n, raws[n], wait_for, part) for n, part in enumerate(parts)]
+        self._offered += [(first + n, raws[n], wait_for, part) for n, part in enumerate(parts)]
+        self._unadmitted += len(parts)
         if len(parts) < len(raws):
             full = pool.refuse(self._caller)
             for sequence, raw in enumerate(raws[len(parts) :], first + len(parts)):
                 if (pending := pool.with_bytes(raw)) is not None:
-                    offered.append((sequence, pending.raw, wait_for, 0))
+                    self._follow((sequence, pending.id, Waiting()), wait_for)
                 else:
                     self._results.append((sequence, _UNREAD, full))
-        self._offered += offered
-        self._unadmitted += len(offered)
         self._changed.set()
 
     async def admit(self) -> None:
@@ -102,6 +107,8 @@ class Outcomes:
             with self._submission.preparing(raws, self._caller):
                 for begin in range(0, len(raws), _TOGETHER):
                     await self._admit_piece(min(_TOGETHER, len(raws) - begin))
+        while self._in_blocks:
+            await self._read_stored(self._in_blocks[:_TOGETHER])
 
     async def admit_always(self) -> None:
         """Submits transactions as they are offered, until it is cancelled."""
@@ -124,29 +131,27 @@ class Outcomes:
         piece = [self._offered.popleft() for _ in range(count)]
         sequences, raws, stages, parts = zip(*piece, strict=True)
         statuses = await self._submission.submit(raws, self._caller, parts)
-        in_blocks = list[tuple[int, TransactionId, int, Location]]()
         for sequence, wait_for, (transaction_id, status) in zip(
             sequences, stages, statuses, strict=True
         ):
             if isinstance(status, Location):
-                in_blocks.append((sequence, transaction_id, wait_for, status))
-            elif isinstance(status, Waiting) and wait_for != pb.WAIT_FOR_NONE:
-                self._subscribe(sequence, transaction_id, wait_for)
+                self._in_blocks.append((sequence, transaction_id, wait_for, status))
             else:
-                self._deliver((sequence, transaction_id, status), wait_for)
-        if in_blocks:
-            try:
-                outcomes = await self._settle([location for *_, location in in_blocks])
-            except LedgerError as error:
-                # They are in a block, so this must not look like their refusal.
-                raise LedgerError(
-                    Code.OUTCOME_UNKNOWN, error.summary, error.retry_after_us
-                ) from error
-            for (sequence, transaction_id, wait_for, _), settled in zip(
-                in_blocks, outcomes, strict=True
-            ):
-                self._deliver((sequence, transaction_id, settled), wait_for)
-        self._unadmitted -= count
+                self._follow((sequence, transaction_id, status), wait_for)
+                self._unadmitted -= 1
+        self._changed.set()
+
+    async def _read_stored(self, first: Sequence[tuple[int, TransactionId, int, Location]]) -> None:
+        """Delivers the outcomes of the first of `_in_blocks`, after the caller's other reads."""
+        try:
+            outcomes = await self._settle([location for *_, location in first])
+        except LedgerError as error:
+            # They are in a block, so this must not look like their refusal.
+            raise LedgerError(Code.OUTCOME_UNKNOWN, error.summary, error.retry_after_us) from error
+        for (sequence, transaction_id, wait_for, _), settled in zip(first, outcomes, strict=True):
+            self._deliver((sequence, transaction_id, settled), wait_for)
+        del self._in_blocks[: len(first)]
+        self._unadmitted -= len(first)
         self._changed.set()
 
     def refuse(self, first: int, count: int, error: LedgerError) -> None:
@@ -184,8 +189,11 @@ class Outcomes:
         return known
 
     async def room(self, most: int) -> None:
-        """Waits until fewer than `most` transactions are pending or have undelivered outcomes."""
-        while self._waiting + len(self._results) >= most:
+        """Waits until fewer than `most` transactions are pending or have undelivered outcomes.
+
+        It also waits until stored outcomes are read: no room may be reserved meanwhile.
+        """
+        while self._in_blocks or self._waiting + len(self._results) >= most:
             self._changed.clear()
             await self._changed.wait()
 
@@ -196,6 +204,14 @@ class Outcomes:
     @property
     def _waiting(self) -> int:
         return self._unadmitted + len(self._subscribed) + len(self._certifying)
+
+    def _follow(self, result: Result, wait_for: int) -> None:
+        """Subscribes to a pending transaction if the caller waits for it; delivers all else."""
+        sequence, transaction_id, status = result
+        if isinstance(status, Waiting) and wait_for != pb.WAIT_FOR_NONE:
+            self._subscribe(sequence, transaction_id, wait_for)
+        else:
+            self._deliver(result, wait_for)
 
     def _deliver(self, result: Result, wait_for: int) -> None:
         """Delivers an outcome, after its certification if the caller asked for that."""

@@ -21,7 +21,7 @@ from twinledger.execution.transaction import parse
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.transaction import Signer, sign
+from twinledger.ledger.transaction import Signer, TransactionId, sign
 from twinledger.node.ordering import submission as admission
 from twinledger.node.ordering.locating import Locating
 from twinledger.node.ordering.preparation import Preparation
@@ -275,3 +275,14 @@ async def test_a_transaction_that_is_executed_while_its_batch_is_admitted_is_not
         body = encode_body(time.time_ns() // 1000, raws[:1])
         await here.submission.executed(*here.chain.extend([(EntryKind.BLOCK, body)]))
         assert [status for _, status in await submitting] == [Location(1, 0), *[Waiting()] * 3]
+
+
+@looped
+async def test_a_lookup_keeps_nothing_of_a_block_but_its_own_transactions(tmp_path: Path) -> None:
+    """A thousand open lookups each held a copy of every block."""
+    with world(tmp_path) as here:
+        locating = Locating(here.chain.stores.chain)
+        own, other = TransactionId(b"o" * 32), TransactionId(b"x" * 32)
+        async with locating.following([own]) as locations:
+            locating.executed(7, [(other, 0), (own, 1)])
+        assert locations == {own: Location(7, 1)}

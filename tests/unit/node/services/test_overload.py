@@ -1,6 +1,7 @@
 """A node that is offered more than it can take refuses the rest unparsed, and stays fair."""
 
 import asyncio
+import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, aclosing
@@ -11,11 +12,13 @@ from typing import Any, cast
 import pytest
 
 from scripts.benchmark.chain import ADMIN
-from tests.unit.client.looped import looped
+from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.ordering.test_preparation import Waiting
 from tests.unit.node.ordering.test_submission import World, world
+from twinledger.consensus import EntryKind
 from twinledger.execution.prepare import prepare
+from twinledger.ledger.block import encode_body
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.node.calls.intake import CallSender
@@ -170,3 +173,66 @@ async def test_messages_before_a_bad_one_are_answered_before_the_stream_fails(
             async for response in responses:
                 answered += [each.sequence for each in response.results]
     assert answered == list(range(5))
+
+
+@looped
+async def test_a_stream_holds_no_room_while_it_waits_for_its_turn_to_read(
+    start: Callable[[], Node],
+) -> None:
+    """Its caller decides how long that takes. Room that is never freed gets the leader blamed."""
+    node, reads = start(), list[object]()
+    stored = node.transactions(1)
+    node.here.chain.extend([(EntryKind.BLOCK, encode_body(time.time_ns() // 1000, stored))])
+
+    async def behind_other_reads(*arguments: object) -> None:
+        reads.append(arguments)
+        await asyncio.Event().wait()
+
+    node.service.readers = cast("Any", SimpleNamespace(run=behind_other_reads))
+    async with node.stream([stored, [b"junk"] * SHARE], caller()) as responses:
+        answering = asyncio.ensure_future(anext(responses))
+        await until(lambda: bool(reads))
+        for _ in range(10):
+            await asyncio.sleep(0)
+        used = dict(node.pool._used)
+        answering.cancel()
+        await asyncio.wait([answering])
+    assert not used
+
+
+@looped
+async def test_pending_transactions_that_get_no_room_wait_for_no_admission(
+    start: Callable[[], Node],
+) -> None:
+    """Nothing would bound them, and they would keep those that do hold room from freeing it."""
+    node = start()
+    raws = node.transactions(SHARE)
+    request = pb.SubmitBatchRequest(transactions=raws, wait_for=pb.WAIT_FOR_NONE)
+    first = await node.service.submit_batch(request, caller())
+    node.service.submission = cast("Any", SimpleNamespace(pool=node.pool, feed=node.here.node.feed))
+    assert await node.service.submit_batch(request, caller()) == first
+    request.wait_for = pb.WAIT_FOR_COMMITTED
+    waiting = asyncio.create_task(node.service.submit_batch(request, caller()))
+    await until(lambda: node.here.node.feed.awaited == SHARE)
+    waiting.cancel()
+
+
+@looped
+async def test_the_many_batches_of_one_party_do_not_stand_before_that_of_another(
+    start: Callable[[], Node],
+) -> None:
+    node, done = start(), list[str]()
+    threads = node.here.submission.preparation.executor = Waiting()
+
+    async def junk(party: str, number: int) -> None:
+        raws = [f"{party} {number} {each}".encode() for each in range(3)]
+        await node.service.submit_batch(
+            pb.SubmitBatchRequest(transactions=raws), caller(party, party)
+        )
+        done.append(party)
+
+    batches = asyncio.gather(*(junk("greedy", number) for number in range(8)), junk("other", 0))
+    await asyncio.sleep(0)
+    threads.work()
+    await batches
+    assert done.index("other") <= 2
