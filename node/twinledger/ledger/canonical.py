@@ -56,11 +56,16 @@ _EMPTY_MAP: Final = bytes([_MAP, 0, 0, 0, 0])
 class Timestamp:
     """A point in time, microseconds since 1970. It is a type of its own, distinct from int."""
 
-    __slots__ = ("us",)
+    __slots__ = ("_us",)
     __match_args__: Final = ("us",)
 
     def __init__(self, us: int) -> None:
-        self.us: Final[int] = us
+        self._us: Final[int] = us
+
+    @property
+    def us(self) -> int:
+        """The microseconds."""
+        return self._us
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Timestamp) and other.us == self.us

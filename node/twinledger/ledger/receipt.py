@@ -62,7 +62,7 @@ class EventKind(StrEnum):
     WITNESS_DISQUALIFIED = "WITNESS_DISQUALIFIED"
 
 
-@dataclass(init=False, slots=True, unsafe_hash=True)
+@dataclass(frozen=True, slots=True)
 class Event:
     """One effect of a transaction.
 
@@ -72,14 +72,9 @@ class Event:
         version: The twin's new version; 0 for any other subject.
     """
 
-    kind: Final[EventKind]
-    subject: Final[str]
-    version: Final[int]
-
-    def __init__(self, kind: EventKind, subject: str, version: int) -> None:
-        self.kind = kind
-        self.subject = subject
-        self.version = version
+    kind: EventKind
+    subject: str
+    version: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.unit.ledger.refusals import refused
-from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import (
     Event,
@@ -20,6 +20,12 @@ from twinledger.ledger.receipt import (
 )
 
 EVENTS = (Event(EventKind.TWIN_UPDATED, "pump-7", 3), Event(EventKind.RELATED, "pump-7", 4))
+
+
+@pytest.mark.parametrize(("value", "field"), [(EVENTS[0], "version"), (Timestamp(1), "us")])
+def test_the_hashable_values_that_the_sdk_hands_out_cannot_be_changed(value: object, field: str):
+    with pytest.raises(AttributeError):
+        setattr(value, field, 2)
 
 
 def test_a_committed_receipt_is_encoded_as_the_page_says():

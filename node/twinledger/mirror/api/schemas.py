@@ -73,11 +73,9 @@ _MESSAGE_SCALARS: Final[dict[int, type]] = {
 _ATTRIBUTE: Final = re.compile(r"^    (\w+): (.+(?:\n {8}.+)*)", re.MULTILINE)
 
 
-def schema_of(kind: Any) -> Schema:  # noqa: PLR0911 - one for each form of annotation
+def schema_of(kind: Any) -> Schema:
     """Returns the schema of what `to_json` makes of a type; raises TypeError if it has none."""
     origin, arguments = get_origin(kind), get_args(kind)
-    if origin is Final:
-        return schema_of(arguments[0])
     if origin in (Union, UnionType):
         return _union(arguments)
     if origin in (dict, Mapping):
