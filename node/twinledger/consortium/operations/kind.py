@@ -35,8 +35,9 @@ class OperationKind(Generic[M, V]):
         apply: Checks the operation against the state, changes the state and returns the event. If
             it raises, the changes of the whole transaction are dropped.
         work: The most that it costs, in the microseconds of ``execution.work``.
-        may_end_keys: Whether a key may be unable to sign afterwards. Execution then checks the
-            authors again, and the SDK expects that its own key may be refused.
+        may_end_keys: Whether it may change an existing identity, or leave a key unable to sign.
+            A block then forgets the authors that it has read and checks them again, and the SDK
+            expects that its own key may be refused.
         extra_work: Returns the cost beyond `work`, given the value and the number of authors.
         key_proofs: Returns the proofs of the keys that it registers. They are verified together
             with the transaction's signatures.

@@ -30,10 +30,11 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of
 from twinledger.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
-from twinledger.node.certifying.pauses import HURRY_S, Pauses
+from twinledger.node.certifying.pauses import Pauses
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
+from twinledger.node.peers.holding import HURRY_S
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.mark import HeadMark, SignedMark

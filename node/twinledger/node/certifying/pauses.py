@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.node.peers.holding import HURRY_S
+
 PAUSE_S: Final = 0.2
-HURRY_S: Final = 1.0
-"""How long there are no pauses after somebody has waited for a certificate."""
 
 
 @dataclass(slots=True)

@@ -13,7 +13,7 @@ from typing import Final
 QUIET_S: Final = 0.002
 """A burst ends after this time without an arrival."""
 WAITS_MAX: Final = 20
-"""The most times that it is prolonged by that time."""
+"""A burst is prolonged by QUIET_S at most this many times."""
 
 
 class Burst:

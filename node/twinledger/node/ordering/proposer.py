@@ -186,12 +186,18 @@ class Proposer:
         )
 
     def _has_gathered(self) -> bool:
-        """Returns whether the waiting transactions should not wait for more to share a block."""
+        """Returns whether to propose the waiting transactions now, rather than gather more.
+
+        Enough work goes at once. Less waits for the end of a burst, and for the newest block in
+        flight until that is executed or turns out to be travelling.
+        """
         waiting = self.pool.total_work - sum(block.work for block in self._in_flight)
         if waiting >= min(_GATHERED_WORK, self.pace.work):
             return True
-        if self.burst or not self._in_flight:
-            return not self.burst
+        if self.burst:
+            return False
+        if not self._in_flight:
+            return True
         newest = self._in_flight[-1]
         if newest.height <= self.replica.core.commit:
             return False  # it is being executed, which ends with a call of `wake`

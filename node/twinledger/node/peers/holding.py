@@ -19,7 +19,7 @@ HOLD_S: Final = 0.02
 _BUSY_S: Final = 2 * HOLD_S
 """If the previous announcement is older than this, no block is expected soon."""
 HURRY_S: Final = 1.0
-"""How long commits are announced to a peer at once after its callers were known to wait."""
+"""How long no commit is held, and no witness pauses, after a caller was known to wait."""
 
 
 @dataclass(slots=True)

@@ -6,7 +6,8 @@ from collections.abc import Awaitable, Callable
 from tests.unit.node.certifying.heads_network import Network
 from tests.walks.virtual_time import virtual_time
 from twinledger.consortium.heads.signing import MAX_BATCH
-from twinledger.node.certifying.pauses import HURRY_S, PAUSE_S, Pauses
+from twinledger.node.certifying.pauses import PAUSE_S, Pauses
+from twinledger.node.peers.holding import HURRY_S
 
 ROUND = 4 * 3
 """The messages of one round among four witnesses."""
