@@ -125,7 +125,7 @@ def test_an_identity_that_was_never_admitted_is_not_found(chain: Chain):
     ],
 )
 def test_a_leaf_that_is_not_well_formed_is_damage(chain: Chain, leaf: dict[str, object] | None):
-    chain.state.leaves[b"identity/utility/x"] = encode(leaf)  # type: ignore[arg-type]
+    chain.state.leaves[b"identity/utility/x"] = encode(leaf)
     with refused(Code.DATA_DAMAGED):
         find_identity(chain.state, IdentityName("utility/x"))
 

@@ -119,7 +119,7 @@ class NotAccepted(LedgerError):  # noqa: N818 - it is a state of the request
 class NotReached(NotAccepted):
     """No connection was made, so the node has accepted nothing."""
 
-    messages_read = 0
+    messages_read: int | None = 0
 
 
 class Unconfirmed(LedgerError):  # noqa: N818 - it is a state of the request

@@ -66,12 +66,12 @@ class Streamed:
     __slots__ = ("answer", "message", "raw", "sent_at", "sequence", "stream", "wait_for", "woken")
 
     def __init__(self, stream: "_Stream", raw: bytes, wait_for: pb.WaitFor.ValueType) -> None:
-        self.stream = stream
-        self.raw = raw
-        self.wait_for = wait_for
-        self.sent_at = time.monotonic()
+        self.stream: _Stream = stream
+        self.raw: bytes = raw
+        self.wait_for: pb.WaitFor.ValueType = wait_for
+        self.sent_at: float = time.monotonic()
         self.sequence: int | None = None
-        self.message = 0
+        self.message: int = 0
         self.answer: pb.SubmitResult | LedgerError | None = None
         self.woken: asyncio.Future[None] = stream.loop.create_future()
 
@@ -130,12 +130,12 @@ class _Stream:
     """
 
     def __init__(self, node: RemoteNode, had_no_room: Callable[[], None]) -> None:
-        self.node = node
+        self.node: RemoteNode = node
         self._had_no_room = had_no_room
-        self.loop = asyncio.get_running_loop()
+        self.loop: asyncio.AbstractEventLoop = asyncio.get_running_loop()
         self.unwritten: dict[Streamed, None] = {}
         self.written: dict[int, Streamed] = {}
-        self.has_ended = False
+        self.has_ended: bool = False
         self._to_write = asyncio.Event()
         self._heard_at = self._checked_at = time.monotonic()
 
@@ -239,7 +239,7 @@ class SharedStreams:
     """
 
     def __init__(self) -> None:
-        self.calls = 0
+        self.calls: int = 0
         self._single_until = 0.0
         self._newest: dict[str, _Stream] = {}
         self._running: dict[asyncio.Task[None], _Stream] = {}

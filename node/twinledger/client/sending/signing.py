@@ -20,6 +20,7 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import (
     SALT_SIZE,
     Author,
+    TransactionId,
     assemble,
     build_body,
     signature,
@@ -63,11 +64,12 @@ class Draft:
             detail = "nobody signs: connect with an identity, or name one"
             raise LedgerError(Code.BAD_REQUEST, detail)
         named = [Author(names.IdentityName(a.name), a.public_key, SUITE_ED25519) for a in authors]
-        self.body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
-        self.id = transaction_id(self.body)
-        self.authors = authors
-        self.expires_at_us = expires_at_us
-        self.may_end_keys = any(map(registry.may_end_keys, operations))
+        salt = os.urandom(SALT_SIZE)
+        self.body: bytes = build_body(chain_id, named, operations, expires_at_us, salt)
+        self.id: TransactionId = transaction_id(self.body)
+        self.authors: Sequence[Identity] = authors
+        self.expires_at_us: int = expires_at_us
+        self.may_end_keys: bool = any(map(registry.may_end_keys, operations))
 
     @property
     def has_room_for_paths(self) -> bool:

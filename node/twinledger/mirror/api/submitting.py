@@ -9,11 +9,11 @@ from typing import Annotated, Any, Final
 from fastapi import APIRouter, Query, Request, Response
 
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.ledger import Ledger
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.sending.sender import rejected
 from twinledger.client.sending.transactions import (
-    TRANSACTION_BYTES_MAX,
     Deliveries,
     SignedTransaction,
     check_size,
