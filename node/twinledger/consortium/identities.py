@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
@@ -102,10 +102,10 @@ def identity_key(identity: IdentityName) -> bytes:
     return IDENTITIES + identity.encode()
 
 
-def identities_at(keys: Iterable[bytes]) -> Iterator[IdentityName]:
+def identities_at(keys: Iterable[bytes]) -> list[IdentityName]:
     """Returns the names of the identities whose state keys are among these keys."""
-    matching = (key for key in keys if key.startswith(IDENTITIES))
-    return (IdentityName(key.removeprefix(IDENTITIES).decode()) for key in matching)
+    matching = [key for key in keys if key.startswith(IDENTITIES)]
+    return [IdentityName(key.removeprefix(IDENTITIES).decode()) for key in matching]
 
 
 def find_identity(state: StateView, identity: IdentityName) -> IdentityRecord | None:

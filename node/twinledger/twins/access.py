@@ -113,14 +113,14 @@ class Access:
 
     def shows(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity may read any part of the twin. If not, it is hidden."""
-        granted = (rule.path for rule in self.policy.rules if rule.effect is Effect.GRANT)
+        granted = [rule.path for rule in self.policy.rules if rule.effect is Effect.GRANT]
         return any(
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
         )
 
     def reads_all(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity may read every path that the twin has or could have."""
-        revoked = (rule.path for rule in self.policy.rules if rule.effect is Effect.REVOKE)
+        revoked = [rule.path for rule in self.policy.rules if rule.effect is Effect.REVOKE]
         return all(
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *revoked)
         )

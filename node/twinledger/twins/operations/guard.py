@@ -121,7 +121,7 @@ class Guard:
         return f"{path} of {self.twin.twin_id}" if path else self.twin.twin_id
 
     def _denial(self, permission: Permission, path: str) -> str:
-        first, *others = (author.identity for author in self.authors)
+        first, *others = [author.identity for author in self.authors]
         who = f"{first} and the other authors have" if others else f"{first} has"
         return f"{who} no {(permission.name or '').lower()} permission for {self.part(path)}"
 

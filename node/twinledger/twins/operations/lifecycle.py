@@ -282,7 +282,7 @@ def change_properties(
     any.
     """
     if guard.access.policy is not NO_POLICY:
-        maps = (each.rule_path for each in operation.changes if type(each.value) is dict)
+        maps = [each.rule_path for each in operation.changes if type(each.value) is dict]
         guard.require_no_guard_inside(maps)
     grown = _apply_changes(state, guard, operation.changes, context, operation.observed_at_us)
     count, limit = guard.twin.property_count + grown, context.limits.max_properties
@@ -341,7 +341,7 @@ def _count_new_property(state: StateDraft, guard: Guard, change: Change, key: by
         if error.code is not Code.PATH_CONFLICT:
             raise
         section, *segments = change.rule_path.split("/")
-        paths = ("/".join([section, *segments[: end + 1]]) for end in range(len(segments)))
+        paths = ["/".join([section, *segments[: end + 1]]) for end in range(len(segments))]
         neutral = f"another property lies above or below {change.path}"
         conflict = error.detail if all(map(guard.shows, paths)) else neutral
         raise LedgerError(error.code, f"in {guard.twin.twin_id}, {conflict}") from None
