@@ -1,9 +1,13 @@
 """The command line of scripts/bench. A benchmark is imported only when it is run."""
 
+import signal
 from importlib import import_module
 from typing import Final
 
 import click
+
+_HELP: Final = ("-h", "--help")
+_ENDINGS: Final = (signal.SIGTERM, signal.SIGHUP)
 
 DEFAULT: Final = "speed"
 COMMANDS: Final = {
@@ -43,15 +47,35 @@ class Benchmarks(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parses the arguments, as those of the default subcommand unless they name one."""
-        if not args or (args[0].startswith("-") and args[0] != "--help"):
+        if not args or (args[0].startswith("-") and args[0] not in _HELP):
             args = [DEFAULT, *args]
         return super().parse_args(ctx, args)
 
 
-@click.group(cls=Benchmarks)
+@click.group(cls=Benchmarks, context_settings={"help_option_names": _HELP, "terminal_width": 100})
 def main() -> None:
-    """Measures this ledger; without a subcommand, its speed. See docs/benchmarks.md."""
+    """Measures this ledger. See docs/benchmarks.md.
+
+    Without a command it runs `speed`, and takes the options that `speed --help` lists.
+    """
+
+
+def interrupt_on_termination() -> None:
+    """Makes `kill` and a closed terminal act like Ctrl-C, which stops the nodes and removes data.
+
+    Only the first signal counts: `timeout` sends two, and the second would interrupt the cleaning.
+    """
+
+    def interrupt(*_: object) -> None:
+        for number in _ENDINGS:
+            signal.signal(number, lambda *_: None)
+        raise KeyboardInterrupt
+
+    for number in _ENDINGS:
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, interrupt)
 
 
 if __name__ == "__main__":
+    interrupt_on_termination()
     main(prog_name="scripts/bench")

@@ -1,6 +1,10 @@
 """The benchmarks run on real nodes. No test here judges a figure."""
 
 import asyncio
+import os
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,6 +15,7 @@ from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd
+from twinledger.devnet.control import running_devnets, take_down
 
 BRIEFLY = ("--seconds=0.5", "--warm-up=0.1")
 
@@ -36,6 +41,23 @@ def test_every_workload_runs_in_closed_and_open_loops(tmp_path):
     results = results_of(tmp_path, f"--only={parts}", "--in-flight=8", "--open-loop=50", *BRIEFLY)
     assert {name: len(runs) for name, runs in results.runs.items()} == dict.fromkeys(KINDS, 2)
     assert results.catch_up is not None
+
+
+@pytest.mark.full
+def test_a_terminated_benchmark_leaves_neither_nodes_nor_data(tmp_path):
+    command = [sys.executable, "-m", "scripts.benchmark", "--only=submit", *BRIEFLY]
+    with subprocess.Popen(
+        [*command, f"--in-flight={'1,' * 100}"],
+        cwd=Path(__file__).parents[2],
+        env=os.environ | {"TMPDIR": str(tmp_path)},
+        stdout=subprocess.PIPE,
+    ) as bench:
+        assert bench.stdout is not None
+        assert bench.stdout.readline().startswith(b"submit")
+        bench.send_signal(signal.SIGTERM)
+    left = [take_down(folder) for folder in running_devnets() if tmp_path in folder.parents]
+    assert not left
+    assert not list(tmp_path.glob("twinledger-bench-*"))
 
 
 @pytest.mark.full

@@ -60,10 +60,10 @@ def numbers(text: str) -> tuple[int, ...]:
     Raises:
         ValueError: it holds something else.
     """
-    values = tuple(int(each) for each in text.split(",") if each)
-    if any(value <= 0 for value in values):
-        raise ValueError("numbers must be positive")
-    return values
+    values = [each.strip() for each in text.split(",") if each]
+    if not all(each.isdecimal() and int(each) for each in values):
+        raise ValueError("expected positive whole numbers, such as 1,16,256")
+    return tuple(map(int, values))
 
 
 def _parts(text: str) -> tuple[str, ...]:
@@ -91,6 +91,7 @@ def _list_option(name: str, default: str, text: str) -> Callable[[Function], Fun
 def main(file: Path | None, **options: Any) -> None:
     """Compares this ledger with etcd and CometBFT, and prints the ratios beside their goals."""
     plan, results = Plan(**options), Results.begin()
+    click.echo(results.circumstances, err=True)
     try:
         for system in (_etcd, _cometbft, _ledger, _catch_up, _growth):
             with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
@@ -98,6 +99,8 @@ def main(file: Path | None, **options: Any) -> None:
     finally:  # a failure in the last minute must not lose the others
         if file:
             results.save(file)
+    if not (results.runs or results.catch_up or results.sizes):
+        raise click.ClickException("nothing was measured")
     if len(plan.only) != 1:
         click.echo(f"\n{tables.report(results)}")
 

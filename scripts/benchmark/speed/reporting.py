@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import click
+from pydantic import ValidationError
 
 from scripts.benchmark.speed import plots, tables
 from scripts.benchmark.speed.results import Results
@@ -13,7 +14,10 @@ from scripts.benchmark.speed.results import Results
 @click.option("--plots", "folder", type=Path, metavar="FOLDER", help="Draw SVG files into it.")
 def main(file: Path, folder: Path | None) -> None:
     """Prints the tables of a run that was saved with --json, and draws its plots."""
-    results = Results.load(file)
+    try:
+        results = Results.load(file)
+    except ValidationError:
+        raise click.ClickException(f"{file} is not what this version saves with --json") from None
     click.echo(tables.report(results))
     if folder:
         for drawn in plots.save(results, folder):

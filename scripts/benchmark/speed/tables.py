@@ -7,7 +7,14 @@ from scripts.benchmark.measuring import Figures
 from scripts.benchmark.speed.results import Overload, Results, Size, ratios
 
 _CPU_HEADS: Final = ("leader", "follower", "client")
-_CPU_NOTE: Final = "Leader, follower, client: CPU seconds for 1,000 updates."
+_CPU_NOTE: Final = (
+    "A closed loop sends a request whenever one is answered; an open loop offers a fixed rate.\n"
+    "Leader, follower, client: CPU seconds for 1,000 updates."
+)
+_RATIOS_NOTE: Final = (
+    '"Over" means divided by. "Over their best" divides by the best run of the other side instead,'
+    "\nwith any client and any number in flight."
+)
 
 
 def progress(workload: str, figures: Figures) -> str:
@@ -51,7 +58,7 @@ def report(results: Results) -> str:
     if results.overload:
         parts += _overload(results.overload)
     if any(each.value is not None for each in ratios(results)):
-        parts.append(_ratios(results))
+        parts += [_RATIOS_NOTE, _ratios(results)]
     return "\n\n".join(parts)
 
 

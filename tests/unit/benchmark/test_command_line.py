@@ -1,0 +1,23 @@
+"""scripts/bench says what is wrong, and fails if it measured nothing."""
+
+import pytest
+from click.testing import CliRunner
+
+from scripts.benchmark.__main__ import main
+from scripts.benchmark.systems import etcd
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["--in-flight=many"], "such as 1,16,256"),
+        (["--in-flight=1,0"], "such as 1,16,256"),
+        (["report", __file__], "is not what this version saves"),
+        (["--only=etcd"], "nothing was measured"),
+    ],
+)
+def test_a_run_that_cannot_work_fails_with_the_reason(arguments, message, monkeypatch):
+    monkeypatch.setattr(etcd, "installed", bool)
+    outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
+    assert outcome.exit_code != 0
+    assert message in outcome.output
