@@ -69,6 +69,7 @@ def build(sources: dict[str, bytes], folder: Path) -> None:
     """
     if missing := missing_tool() or _missing_package():
         raise BuildError(missing)
+    sys.stderr.write("Compiling twinledger's cores; this takes about half a minute.\n")
     with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
         for name, content in sources.items():
             path = Path("twinledger", name)
@@ -135,4 +136,5 @@ def _run_compiler(*arguments: str) -> None:
     command = [*_compiler(), *_C_OPTIONS, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
     if done.returncode != 0:
-        raise BuildError(f"the C compiler failed:\n{done.stderr[-2000:]}")
+        ending = f"`{shlex.join(_compiler())}` exited with {done.returncode}"
+        raise BuildError(f"the C compiler failed: {ending}\n{done.stderr[-2000:]}".rstrip())

@@ -115,15 +115,16 @@ assert copy.deepcopy(header) == header
 
 
 def test_a_failing_compiler_leaves_the_earlier_library_and_no_other_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ):
     earlier = tmp_path / f"{LIBRARY_PREFIX}0{LIBRARY_SUFFIX}"
     earlier.touch()
     monkeypatch.setenv("CC", "false")
     monkeypatch.setattr(building, "missing_tool", str)
     monkeypatch.setattr(building, "_generate_c", lambda: (["twinledger/entry.c"], []))
-    with pytest.raises(building.BuildError, match="the C compiler failed"):
+    with pytest.raises(building.BuildError, match=r"the C compiler failed: `false` exited with 1$"):
         building.build({"entry.c": b""}, tmp_path)
+    assert "takes about half a minute" in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == [earlier]
 
 
