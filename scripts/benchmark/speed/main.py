@@ -4,6 +4,7 @@ import asyncio
 import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -86,14 +87,20 @@ def _list_option(name: str, default: str, text: str) -> Callable[[Function], Fun
 @_list_option("--twins", TWINS, "The sizes of the ledgers of the part `growth`.")
 @click.option("--seconds", default=3.0, show_default=True, help="How long each run sends.")
 @click.option("--warm-up", default=1.0, show_default=True, help="Seconds before a closed loop.")
+@click.option(
+    "--rounds",
+    default=1,
+    type=click.IntRange(1),
+    help="Go through all systems so often, and keep the best of each closed loop.",
+)
 @click.option("--profile", type=Path, metavar="FOLDER", help="Sample our stacks into this folder.")
 @click.option("--json", "file", type=Path, metavar="FILE", help="Also write the results here.")
-def main(file: Path | None, **options: Any) -> None:
+def main(file: Path | None, rounds: int, **options: Any) -> None:
     """Compares this ledger with etcd and CometBFT, and prints the ratios beside their goals."""
     plan, results = Plan(**options), Results.begin()
     click.echo(results.circumstances, err=True)
     try:
-        for system in (_etcd, _cometbft, _ledger, _catch_up, _growth):
+        for _, system in product(range(rounds), (_etcd, _cometbft, _ledger, _catch_up, _growth)):
             with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
                 asyncio.run(system(Path(folder), plan, results))
     finally:  # a failure in the last minute must not lose the others
@@ -111,7 +118,7 @@ async def _etcd(folder: Path, plan: Plan, results: Results) -> None:
     if not etcd.installed():
         click.echo("etcd is left out: it is not installed (on Debian: etcd-server).", err=True)
         return
-    results.versions.append(etcd.version())
+    results.versions["etcd"] = etcd.version()
     async with etcd.cluster(folder) as (address, servers):
         for name, client in (("etcd", etcd.puts), ("etcd-lean", etcd.lean_puts)):
             if plan.wants(name):
@@ -125,7 +132,7 @@ async def _cometbft(folder: Path, plan: Plan, results: Results) -> None:
     if not cometbft.provide():
         click.echo("CometBFT is left out: Go is not installed, or could not build it.", err=True)
         return
-    results.versions.append(f"CometBFT {cometbft.VERSION}")
+    results.versions["cometbft"] = f"CometBFT {cometbft.VERSION}"
     async with (
         cometbft.cluster(folder) as (address, servers),
         cometbft.transactions(address) as workload,
@@ -143,28 +150,31 @@ async def _ledger(folder: Path, plan: Plan, results: Results) -> None:
 async def _run(
     name: str, workload: Workload, servers: Servers, plan: Plan, results: Results
 ) -> None:
-    """Runs a workload's closed loops, and then its open loops."""
-    kind, runs = KINDS.get(name), results.runs.setdefault(name, [])
+    """Runs a workload's closed loops, and in the first round its open loops."""
+    kind, is_first_round = KINDS.get(name), name not in results.runs
     each = kind.updates_each if kind else 1
 
     async def run(load: Load, profile: Path | None = None) -> None:
-        runs.append(
-            await measure(workload, load, plan.warm_up, servers, updates_each=each, profile=profile)
+        figures = await measure(
+            workload, load, plan.warm_up, servers, updates_each=each, profile=profile
         )
-        click.echo(tables.progress(name, runs[-1]))
+        results.add(name, figures)
+        results.note_speed()
+        click.echo(tables.progress(name, figures))
 
     for wanted in plan.in_flight or (kind.in_flight if kind else _OTHERS[name]):
         in_flight = wanted if each == 1 else min(wanted, _UPDATES_IN_FLIGHT_MAX // each)
         profile = plan.profile_of(f"{name}-{in_flight}") if kind else None
         await run(Load(in_flight, plan.seconds), profile)
-    best = max(runs, key=lambda figures: figures.rate)
-    for percent in plan.open_percent(name):
+    best = max(results.closed(name), key=lambda figures: figures.rate)
+    for percent in plan.open_percent(name) if is_first_round else ():
         await run(Load(2 * best.in_flight, plan.seconds, best.rate / each * percent / 100))
 
 
 async def _catch_up(folder: Path, plan: Plan, results: Results) -> None:
     if plan.wants("catch-up"):
-        rates = results.catch_up = await catch_up.measure(folder, plan.seconds, plan.warm_up)
+        rates = await catch_up.measure(folder, plan.seconds, plan.warm_up)
+        results.add_catch_up(rates)
         click.echo(
             f"catch-up: {rates.from_leader:,.0f} a second, replay {rates.replay:,.0f},"
             f" live {rates.live:,.0f}"
@@ -176,7 +186,7 @@ async def _growth(folder: Path, plan: Plan, results: Results) -> None:
     for twins in sorted(plan.twins) if plan.wants("growth") else ():
         profile, times = plan.profile_of(f"growth-{twins}"), (3 * plan.seconds, 3 * plan.warm_up)
         size = await growth.measure(folder / str(twins), twins, *times, profile)
-        results.sizes.append(size)
+        results.add_size(size)
         click.echo(
             f"{tables.progress(f'{twins:,} twins', size.figures)};"
             f" start {size.start_seconds:.1f} s;"

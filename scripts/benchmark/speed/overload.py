@@ -47,6 +47,7 @@ def main(seconds: float, times: float, file: Path | None) -> None:
     results = Results.begin()
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
         results.overload = asyncio.run(measure(Path(folder), seconds, times))
+    results.note_speed()
     if file:
         results.save(file)
     click.echo(tables.report(results))
@@ -91,9 +92,11 @@ async def measure(folder: Path, seconds: float, times: float) -> Overload:
         await client.submit(ledger.update(ledger.twin_name(0)))
         recovery_seconds = time.perf_counter() - started - seconds
         elections = (await client.status()).term - term
+        peak_after = await _peak(nodes, min(seconds / 5, 10.0))
     p50_ms, p99_ms, max_ms = _percentiles_ms(tally.latencies, 0.5, 0.99, 1.0)
     return Overload(
         peak=peak,
+        peak_after=peak_after,
         offered=times * peak,
         committed=committed,
         p50_ms=p50_ms,

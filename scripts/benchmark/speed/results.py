@@ -2,7 +2,7 @@
 
 import json
 import time
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, astuple, dataclass, field
 from pathlib import Path
 from typing import Final, Self
 
@@ -65,6 +65,7 @@ class Overload:
 
     Attributes:
         peak: The best rate of a closed loop just before.
+        peak_after: The same just after, when the databases have grown.
         offered: The rate of the open loop.
         committed: The rate that was committed while it lasted.
         p50_ms: The median latency of the committed, from the time they were due.
@@ -80,6 +81,7 @@ class Overload:
     """
 
     peak: float
+    peak_after: float
     offered: float
     committed: float
     p50_ms: float
@@ -102,7 +104,8 @@ class Results:
         machine: The machine's description.
         date: The day, as in 2026-12-26.
         compiled: Whether the nodes' pure packages ran compiled.
-        signature_us: The CPU time of a signature check, which shows how fast the machine was.
+        signature_us: The CPU time of a signature check at the start and after each run, which
+            shows how fast the machine was.
         versions: Those of the other systems that were measured.
         runs: The runs of each workload, in closed and open loops.
         catch_up: None if it was not measured.
@@ -113,8 +116,8 @@ class Results:
     machine: str
     date: str
     compiled: bool
-    signature_us: float
-    versions: list[str] = field(default_factory=list)
+    signature_us: list[float]
+    versions: dict[str, str] = field(default_factory=dict)
     runs: dict[str, list[Figures]] = field(default_factory=dict)
     catch_up: CatchUp | None = None
     sizes: list[Size] = field(default_factory=list)
@@ -124,7 +127,30 @@ class Results:
     def begin(cls) -> Self:
         """Returns empty results for this machine and day."""
         day = time.strftime("%Y-%m-%d")
-        return cls(machine(), day, cores_are_compiled(), seconds_per_check() * 1e6)
+        return cls(machine(), day, cores_are_compiled(), [seconds_per_check() * 1e6])
+
+    def note_speed(self) -> None:
+        """Times a signature check again: a shared machine's speed changes within a run."""
+        self.signature_us.append(seconds_per_check() * 1e6)
+
+    def add(self, workload: str, figures: Figures) -> None:
+        """Adds a run. Of closed loops with equally many in flight, the fastest is kept."""
+        runs = self.runs.setdefault(workload, [])
+        same = self.closed(workload, figures.in_flight) if figures.offered is None else []
+        if not same:
+            runs.append(figures)
+        elif figures.rate > same[0].rate:
+            runs[runs.index(same[0])] = figures
+
+    def add_size(self, size: Size) -> None:
+        """Adds a run by the number of twins. Of those with equally many, the fastest is kept."""
+        slowest_first = sorted([*self.sizes, size], key=lambda each: each.figures.rate)
+        fastest = {each.twins: each for each in slowest_first}
+        self.sizes = [fastest[twins] for twins in sorted(fastest)]
+
+    def add_catch_up(self, rates: CatchUp) -> None:
+        """Adds a run of catching up. Of each rate, the highest is kept."""
+        self.catch_up = CatchUp(*map(max, astuple(rates), astuple(self.catch_up or rates)))
 
     @classmethod
     def load(cls, file: Path) -> Self:
@@ -142,7 +168,9 @@ class Results:
     def circumstances(self) -> str:
         """The day, the machine and the form of the code, in one line."""
         form = "compiled" if self.compiled else "interpreted"
-        return f"{self.date}; {self.machine}, {form}; a signature check: {self.signature_us:.0f} us"
+        least, most = (f"{each(self.signature_us):.0f}" for each in (min, max))
+        check = least if least == most else f"{least} to {most}"
+        return f"{self.date}; {self.machine}, {form}; a signature check: {check} us"
 
     def closed(self, workload: str, in_flight: int | None = None) -> list[Figures]:
         """Returns a workload's closed loops: all, or those with so many in flight."""

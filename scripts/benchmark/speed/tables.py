@@ -15,6 +15,11 @@ _RATIOS_NOTE: Final = (
     '"Over" means divided by. "Over their best" divides by the best run of the other side instead,'
     "\nwith any client and any number in flight."
 )
+_STEADY: Final = 1.2
+_UNSTEADY_NOTE: Final = (
+    "This machine's speed changed during the run, as the signature check in the first line shows."
+    "\nA ratio can be off by as much; more --rounds make that less likely."
+)
 
 
 def progress(workload: str, figures: Figures) -> str:
@@ -31,7 +36,7 @@ def progress(workload: str, figures: Figures) -> str:
 
 def report(results: Results) -> str:
     """Returns a table for each part that was measured, and at the end the ratios."""
-    parts = ["; ".join([results.circumstances, *results.versions])]
+    parts = ["; ".join([results.circumstances, *results.versions.values()])]
     timing = ("a second", "p50, ms", "p99, ms", *_CPU_HEADS)
     closed_rows = [
         (name, f"{each.in_flight:,}", *_cells(each))
@@ -59,6 +64,8 @@ def report(results: Results) -> str:
         parts += _overload(results.overload)
     if any(each.value is not None for each in ratios(results)):
         parts += [_RATIOS_NOTE, _ratios(results)]
+        if max(results.signature_us) > _STEADY * min(results.signature_us):
+            parts.append(_UNSTEADY_NOTE)
     return "\n\n".join(parts)
 
 
@@ -94,10 +101,12 @@ def _overload(run: Overload) -> list[str]:
     ]
     head = ("until, s", "committed", "refused", "p99, ms", "resident, MB", "without files")
     latencies = "; ".join(f"{each:,.0f}" for each in (run.p50_ms, run.p99_ms, run.max_ms))
+    shares = "; ".join(f"{100 * run.committed / each:.0f} %" for each in (run.peak, run.peak_after))
     rows = [
-        ("peak; offered, a second", f"{run.peak:,.0f}; {run.offered:,.0f}"),
+        ("peak before; after, a second", f"{run.peak:,.0f}; {run.peak_after:,.0f}"),
+        ("offered, a second", f"{run.offered:,.0f}"),
         ("committed, a second", f"{run.committed:,.0f}"),
-        ("share of the peak (goal: 90 %)", f"{100 * run.committed / run.peak:.0f} %"),
+        ("share of each peak (goal: 90 %)", shares),
         ("their latency: p50; p99; longest, ms", latencies),
         *((f"refused: {reason}", f"{count:,}") for reason, count in run.refusals.items()),
         ("refusals without a delay", f"{run.without_delay:,}"),

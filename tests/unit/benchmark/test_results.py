@@ -6,6 +6,7 @@ from click.testing import CliRunner
 
 from scripts.benchmark.__main__ import COMMANDS, main
 from scripts.benchmark.measuring import Figures
+from scripts.benchmark.speed import tables
 from scripts.benchmark.speed.results import CatchUp, Interval, Overload, Results, Size, ratios
 
 
@@ -14,7 +15,7 @@ def run(in_flight: int, rate: float, p50_ms: float = 9, offered: float | None = 
     return Figures(in_flight, offered, rate, 3, p50_ms, 2 * p50_ms, cpu, 0)
 
 
-NOTHING = Results("2 cores", "2026-12-26", compiled=True, signature_us=50)
+NOTHING = Results("2 cores", "2026-12-26", compiled=True, signature_us=[50])
 COURSE = [Interval(until, 95, 200, 900, 150, 100) for until in (10, 20)]
 EVERYTHING = replace(
     NOTHING,
@@ -33,7 +34,7 @@ EVERYTHING = replace(
         Size(1_000_000, 3, 900, 700, 9, run(256, 1_800)),
     ],
     catch_up=CatchUp(9_000, live=1_000, from_leader=2_000, replay=4_000),
-    overload=Overload(100, 300, 95, 500, 900, 990, {"POOL_FULL": 4_000}, 0, 100, 0, 0, 1, COURSE),
+    overload=Overload(100, 98, 300, 95, 500, 900, 990, {"POOL_FULL": 40}, 0, 100, 0, 0, 1, COURSE),
 )
 
 
@@ -51,6 +52,26 @@ def test_ratios_compare_closed_loops_and_also_with_the_best_of_the_others():
         (4.0, True, None),
         (2.0, False, None),
     ]
+
+
+def test_of_several_rounds_the_fastest_counts_on_every_side():
+    results = Results("2 cores", "2026-12-26", compiled=True, signature_us=[50])
+    for rate in (1_000, 3_000, 2_000):
+        results.add("etcd", run(256, rate))
+        results.add("etcd", run(256, rate, offered=5_000))
+        results.add_size(Size(10_000, 2, 90, 80, 1, run(256, rate)))
+        results.add_catch_up(CatchUp(9_000, live=rate, from_leader=4_000 - rate, replay=rate))
+    assert [each.rate for each in results.closed("etcd")] == [3_000]
+    assert len(results.open("etcd")) == 3
+    assert [each.figures.rate for each in results.sizes] == [3_000]
+    assert results.catch_up == CatchUp(9_000, 3_000, 3_000, 3_000)
+
+
+def test_a_report_warns_if_the_machine_changed_its_speed_meanwhile():
+    assert "speed changed" not in tables.report(replace(EVERYTHING, signature_us=[50, 55]))
+    unsteady = tables.report(replace(EVERYTHING, signature_us=[50, 90, 55]))
+    assert "a signature check: 50 to 90 us" in unsteady
+    assert "speed changed" in unsteady
 
 
 def test_what_was_not_measured_meets_no_goal():
