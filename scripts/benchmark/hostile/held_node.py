@@ -12,8 +12,10 @@ from asyncio.events import Handle
 from pathlib import Path
 from selectors import DefaultSelector, SelectorKey
 from typing import Final, TextIO
+from unittest.mock import patch
 
-from twinledger.node.main import run
+from twinledger.node import main
+from twinledger.node.listening.event_loop import EventLoop
 
 TURNS: Final = "loop.jsonl"
 _SHORTEST_S: Final = 0.001
@@ -67,11 +69,11 @@ def _measured_loop(output: TextIO) -> asyncio.AbstractEventLoop:
             meter.note(handle, time.thread_time() - began_s)
 
     Handle._run = run_measured  # type: ignore[method-assign, assignment] # noqa: SLF001
-    return asyncio.SelectorEventLoop(meter)
+    return EventLoop(meter)
 
 
 if __name__ == "__main__":
     config = Path(sys.argv[sys.argv.index("--config") + 1])
     with config.with_name(TURNS).open("a", buffering=1, encoding="utf-8") as turns:
-        asyncio.events.new_event_loop = lambda: _measured_loop(turns)  # what asyncio.run calls
-        sys.exit(run(config))
+        with patch.object(main, "EventLoop", lambda: _measured_loop(turns)):
+            sys.exit(main.run(config))

@@ -127,6 +127,8 @@ async def measure(folder: Path) -> tuple[list[Held], dict[str, tuple[Measurement
         reader = await _fill(layout, measured)
         crowds = {kind: await _write_beside(layout, measured, kind) for kind in crowd.KINDS}
         turns = process.folder / TURNS
+        if not turns.stat().st_size:
+            raise RuntimeError("the node recorded no turn of its loop, so nothing is measured")
         rows = list[Held]()
         async for name, call in _calls(layout, measured, hostile, reader):
             rows.append(await _measured(name, call, turns))

@@ -116,6 +116,7 @@ def _over_time(run: Overload) -> Figure:
     times = [each.until_seconds for each in run.intervals]
     rate.axhline(run.offered, color=_GREY, linestyle=":", label="offered")
     rate.axhline(run.peak, color=_GREY, linestyle="--", linewidth=1, label="peak before")
+    rate.axhline(run.peak_after, color=_GREY, linestyle="-.", linewidth=1, label="peak after")
     rate.plot(times, [each.committed for each in run.intervals], color=_DATA, label="committed")
     rate.legend(loc="center right", bbox_to_anchor=(1, 0.62))
     latency.plot(times, [each.p99_ms for each in run.intervals], color=_DATA)
@@ -131,7 +132,7 @@ def _memory(
     resident, own = zip(*megabytes, strict=True)
     axes.plot(x, resident, color=_DATA, marker=marker, label="resident")
     axes.plot(x, own, color=_GREY, marker=marker, label="without mapped files")
-    axes.legend(loc="lower right")
+    axes.legend()
 
 
 def _with_plain_numbers(figure: Figure) -> Figure:
