@@ -50,10 +50,12 @@ class Meter(DefaultSelector):
 
 
 def _name(handle: Handle) -> str:
-    """Returns a name for a callback. The repr of a handle would render its results too."""
+    """Returns a name for a callback. Its repr would render its owner, which may be the pool."""
     callback = handle._callback  # type: ignore[attr-defined] # noqa: SLF001
     owner = getattr(callback, "__self__", None)
-    return owner.get_name() if isinstance(owner, asyncio.Task) else str(callback)[:100]
+    if isinstance(owner, asyncio.Task):
+        return owner.get_name()
+    return str(getattr(callback, "__qualname__", type(callback).__name__))
 
 
 def _measured_loop(output: TextIO) -> asyncio.AbstractEventLoop:
