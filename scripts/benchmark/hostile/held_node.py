@@ -76,6 +76,8 @@ def _measured_loop(output: TextIO) -> asyncio.AbstractEventLoop:
 
 if __name__ == "__main__":
     config = Path(sys.argv[sys.argv.index("--config") + 1])
-    with config.with_name(TURNS).open("a", buffering=1, encoding="utf-8") as turns:
-        with patch.object(main, "EventLoop", lambda: _measured_loop(turns)):
-            sys.exit(main.run(config))
+    with (
+        config.with_name(TURNS).open("a", buffering=1, encoding="utf-8") as turns,
+        patch.object(main, "EventLoop", lambda: _measured_loop(turns)),
+    ):
+        sys.exit(main.run(config))
