@@ -11,6 +11,11 @@ class Clock:
 
     def __init__(self) -> None:
         self._ahead_s = 0.0
+        self._stopped_s: float | None = None
+
+    def stop(self) -> None:
+        """From now on `monotonic` advances only when it is put forward."""
+        self._stopped_s = time.monotonic()
 
     def put_forward(self, seconds: float) -> None:
         self._ahead_s += seconds
@@ -22,7 +27,7 @@ class Clock:
         return time.time_ns() + round(self._ahead_s * 1e9)
 
     def monotonic(self) -> float:
-        return time.monotonic() + self._ahead_s
+        return (self._stopped_s or time.monotonic()) + self._ahead_s
 
 
 def put_into(module: ModuleType, monkeypatch: pytest.MonkeyPatch) -> Clock:

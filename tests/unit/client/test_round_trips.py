@@ -85,10 +85,12 @@ async def test_reads_that_wait_together_take_one_head_however_long_that_takes(
     far: FarNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = clock.put_into(light_client, monkeypatch)
+    now.stop()  # so the reads begin at one moment, however busy the machine is
+    loop = asyncio.get_running_loop()
     answer: Callable[[pb.ProveRequest], pb.ProveResponse] = far.truth
 
     def late(request: pb.ProveRequest) -> pb.ProveResponse:
-        now.put_forward(10.0)
+        loop.call_soon_threadsafe(now.put_forward, 10.0)
         return answer(request)
 
     async with connect(profile=far.profile) as ledger:
