@@ -1,4 +1,4 @@
-"""What is compiled, what that depends on, and the name of the library that results."""
+"""The compiled modules, their sources, and the name of the resulting library."""
 
 import hashlib
 import os

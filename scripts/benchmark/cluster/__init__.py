@@ -1,1 +1,1 @@
-"""What running nodes do besides plain writes. The modules are independent."""
+"""Benchmarks of running nodes besides plain writes. The modules are independent."""

@@ -1,4 +1,4 @@
-"""What the worst permitted input costs a node.
+"""Measures the cost of the worst permitted input to a node.
 
 Read in this order: main, blocks (the slowest blocks), loop (the slowest calls) with its two
 programs, held_node and crowd.

@@ -31,7 +31,7 @@ _UPDATES_IN_FLIGHT_MAX: Final = 2_048
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What the user asked for; see the options of `main`."""
+    """The requested runs; see the options of `main`."""
 
     only: tuple[str, ...]
     in_flight: tuple[int, ...]

@@ -49,7 +49,7 @@ SETTINGS: Final = {
     "rpc.max_request_batch_size": "0",
     "rpc.max_body_bytes": "100000000",
 }
-"""What differs from its defaults, which pause a second between blocks and index everything."""
+"""Changes to its defaults, which pause a second between blocks and index everything."""
 
 _POLL_SECONDS: Final = 0.1
 

@@ -1,4 +1,4 @@
-"""What waits to be sent to one peer, and in which order it leaves.
+"""The messages that wait for one peer, and the order in which they leave.
 
 Consensus messages go first, then cosignatures, then a call for another leader. Each kind is
 bounded, and adding never waits.

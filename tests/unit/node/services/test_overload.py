@@ -27,7 +27,7 @@ from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
 
 SHARE = 25
-"""What one identity may have in the pool of 100 transactions."""
+"""The share of one identity in the pool of 100 transactions."""
 
 
 def caller(identity: str = ADMIN.identity, party: object = ("utility", True)) -> Any:
