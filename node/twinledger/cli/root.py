@@ -37,6 +37,9 @@ COMMANDS = {
     "model": LazyCommand(
         f"{_HERE}.models.group", "model", "client", "Define the types of twins.", _USING
     ),
+    "rule": LazyCommand(
+        f"{_HERE}.rules.group", "rule", "client", "Agree on rules that act by themselves.", _USING
+    ),
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),
