@@ -78,12 +78,13 @@ class Consumed(NamedTuple):
 
 
 class Update(NamedTuple):
-    """One update of one twin, with the operation that made it."""
+    """One update of one twin, with the operation that made it; `effect_id` if a rule did."""
 
     twin_id: TwinId
     version: int
     transaction_index: int
     operation_index: int
+    effect_id: bytes = b""
 
 
 class Fault(NamedTuple):

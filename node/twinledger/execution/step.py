@@ -26,7 +26,7 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.receipt import NOT_CONSUMED_BYTES
+from twinledger.ledger.receipt import NOT_CONSUMED_BYTES, receipts_root
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate, update
@@ -147,7 +147,7 @@ def _seal(
         time_us=time_us,
         parent_hash=parent.header_hash,
         transactions_root=tree_hash(transactions),
-        receipts_root=tree_hash(receipts),
+        receipts_root=receipts_root(receipts),
         state_root=tree.root,
         consortium_hash=consortium_hash(consortium) if consortium else parent.consortium_hash,
     )

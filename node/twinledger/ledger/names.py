@@ -25,6 +25,7 @@ _MODEL = re.compile(r"[ -~]{0,128}")
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
 IDENTITY_PATTERN = r"[A-Za-z0-9._-]{1,64}/[A-Za-z0-9._-]{1,64}"
 _IDENTITY: Final = re.compile(IDENTITY_PATTERN)
+_RULE_VERSION = re.compile(r"[A-Za-z0-9._-]{1,64}/[a-z][a-z0-9-]{0,47}@[1-9][0-9]{0,9}")
 SEGMENT_LENGTH_MAX = 64
 _SEGMENT = rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}"
 _PATH: Final = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
@@ -97,6 +98,11 @@ def identity(text: str) -> IdentityName:
     if not _IDENTITY.fullmatch(text):
         raise LedgerError(Code.BAD_IDENTITY, excerpt(text))
     return IdentityName(text)
+
+
+def is_rule_version(text: str) -> bool:
+    """Returns whether a text names a version of a rule, like ``acme/service@2``."""
+    return _RULE_VERSION.fullmatch(text) is not None
 
 
 def member_of(identity_name: IdentityName) -> MemberName:

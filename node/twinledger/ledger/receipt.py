@@ -2,18 +2,23 @@
 
 Every implementation must produce the same receipts, so they do not say which check failed. That is
 in a `Refusal` beside them, which no hash covers: it is one node's own finding.
+
+A receipt as nodes store and stream it also holds the effects of rules. Its leaf has only their ids,
+because authors who may not read the twins get the leaf in the proof of their transaction.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final, cast
 
+from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.untrusted import printable
 
 FORMAT: Final = 1
@@ -35,7 +40,7 @@ class Outcome(StrEnum):
 
 
 class EventKind(StrEnum):
-    """The kinds of effect that operations have."""
+    """The kinds of events in receipts."""
 
     TWIN_CREATED = "TWIN_CREATED"
     TWIN_UPDATED = "TWIN_UPDATED"
@@ -49,6 +54,9 @@ class EventKind(StrEnum):
     MODEL_REGISTERED = "MODEL_REGISTERED"
     COMMAND_SENT = "COMMAND_SENT"
     COMMAND_ANSWERED = "COMMAND_ANSWERED"
+    EVENT_RAISED = "EVENT_RAISED"
+    RULE_FIRED = "RULE_FIRED"
+    RULE_FAILED = "RULE_FAILED"
     IDENTITY_ADMITTED = "IDENTITY_ADMITTED"
     IDENTITY_REVOKED = "IDENTITY_REVOKED"
     KEY_ROTATED = "KEY_ROTATED"
@@ -62,19 +70,26 @@ class EventKind(StrEnum):
     WITNESS_DISQUALIFIED = "WITNESS_DISQUALIFIED"
 
 
+RULE_KINDS: Final = (EventKind.RULE_FIRED, EventKind.RULE_FAILED)
+"""The kinds of the events that begin a firing. They have no operation."""
+
+
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One effect of a transaction.
+    """One thing that a transaction did.
 
     Attributes:
-        kind: The kind of effect.
+        kind: The kind of event.
         subject: The twin, model, identity, proposal (its number), node or witness affected.
+            For a firing, the rule's version and the twin: ``acme/service@2 pump-7``.
         version: The twin's new version; 0 for any other subject.
+        effect: The id of the effect, if a rule generated the operation; else empty.
     """
 
     kind: EventKind
     subject: str
     version: int
+    effect: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,12 +100,15 @@ class Receipt:
         transaction_id: Its id; empty when it is NOT_CONSUMED, so that nobody mistakes that for the
             final outcome of the transaction.
         outcome: Its outcome in this block.
-        events: One for each operation when COMMITTED, else none.
+        events: When COMMITTED, one for each signed operation; then, for each firing of a rule, its
+            own event and one for each of its effects. Else none.
+        effects: The canonical effects, in the order of their events; none in a leaf.
     """
 
     transaction_id: bytes
     outcome: Outcome
     events: tuple[Event, ...]
+    effects: tuple[bytes, ...] = ()
 
     @property
     def committed(self) -> bool:
@@ -103,20 +121,24 @@ class Receipt:
         return self.outcome is not Outcome.NOT_CONSUMED
 
     def encode(self) -> bytes:
-        """Returns the canonical receipt."""
+        """Returns the canonical receipt, with its effects."""
+        return encode_receipt(self.transaction_id, self.outcome, list(self.events), self.effects)
+
+    def leaf(self) -> bytes:
+        """Returns its leaf in the receipts tree: the canonical receipt without its effects."""
         return encode_receipt(self.transaction_id, self.outcome, list(self.events))
 
     @classmethod
     def decode(cls, raw: bytes) -> Receipt:
-        """Reads a canonical receipt.
+        """Reads a canonical receipt or a leaf, and checks any effects against their ids.
 
         Raises:
             LedgerError: MALFORMED.
         """
         fields = decode(raw)
-        if not isinstance(fields, list) or len(fields) != _RECEIPT_FIELDS:
+        if not isinstance(fields, list) or not _LEAF_FIELDS <= len(fields) <= _LEAF_FIELDS + 1:
             raise LedgerError(Code.MALFORMED, "it is no receipt")
-        version, transaction_id, name, events = fields
+        version, transaction_id, name, events = fields[:_LEAF_FIELDS]
         if not (
             type(version) is int
             and isinstance(transaction_id, bytes)
@@ -129,13 +151,59 @@ class Receipt:
         outcome = _OUTCOMES.get(name)
         if outcome is None:
             raise LedgerError(Code.MALFORMED, "a receipt has an unknown outcome")
-        return cls(transaction_id, outcome, tuple([_decode_event(event) for event in events]))
+        decoded = tuple([_decode_event(event) for event in events])
+        effects = _decode_effects(fields[-1], decoded) if len(fields) > _LEAF_FIELDS else ()
+        return cls(transaction_id, outcome, decoded, effects)
 
 
-def encode_receipt(transaction_id: bytes, outcome: Outcome, events: list[Event]) -> bytes:
+def encode_receipt(
+    transaction_id: bytes, outcome: Outcome, events: list[Event], effects: Sequence[bytes] = ()
+) -> bytes:
     """Returns the canonical receipt with these fields."""
-    items: CanonicalValue = [[str(each.kind), each.subject, each.version] for each in events]
+    items = [_event_items(each) for each in events]
+    if effects:
+        return encode([FORMAT, transaction_id, str(outcome), items, list(effects)])
     return encode([FORMAT, transaction_id, str(outcome), items])
+
+
+def _event_items(event: Event) -> list[CanonicalValue]:
+    if event.effect:
+        return [str(event.kind), event.subject, event.version, event.effect]
+    return [str(event.kind), event.subject, event.version]
+
+
+def effect_id(raw: bytes) -> bytes:
+    """Returns the id of a canonical effect."""
+    return domains.domain_hash(domains.EFFECT, raw)
+
+
+def receipt_leaf(raw: bytes) -> bytes:
+    """Returns the leaf of a stored receipt. One without effects is its own leaf.
+
+    Raises:
+        LedgerError: MALFORMED if it has effects, and they or the receipt are wrong.
+    """
+    return Receipt.decode(raw).leaf() if raw.startswith(_WITH_EFFECTS) else raw
+
+
+def receipts_root(receipts: Sequence[bytes]) -> bytes:
+    """Returns the root over the receipts of a block that this program executed."""
+    return tree_hash([receipt_leaf(raw) for raw in receipts])
+
+
+def receipts_match(receipts: Sequence[bytes], root: bytes) -> bool:
+    """Returns whether these are the receipts under a root, each with exactly its effects."""
+    try:
+        return receipts_root(receipts) == root and not any(map(_lacks_effects, receipts))
+    except LedgerError:
+        return False
+
+
+def _lacks_effects(raw: bytes) -> bool:
+    # Effects follow a RULE_FIRED, so most receipts need no decoding.
+    if raw.startswith(_WITH_EFFECTS) or b"RULE_FIRED" not in raw:
+        return False
+    return any(event.effect for event in Receipt.decode(raw).events)
 
 
 NOT_CONSUMED: Final = Receipt(b"", Outcome.NOT_CONSUMED, ())
@@ -147,7 +215,8 @@ NOT_CONSUMED_BYTES: Final = NOT_CONSUMED.encode()
 class Refusal:
     """The reason why a transaction of a block had no effect, according to one node.
 
-    Transactions that the block had no room for have none.
+    Transactions that the block had no room for have none. A committed transaction has one for each
+    RULE_FAILED: `failed_operation` is then that event's position, and `author` the rule's version.
 
     Attributes:
         index: The transaction's position in the block.
@@ -163,6 +232,48 @@ class Refusal:
     failed_operation: int | None
     author: str = ""
     detail: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Firing:
+    """One rule's turn on one twin after a transaction.
+
+    Attributes:
+        position: The position of its RULE_FIRED or RULE_FAILED among the receipt's events.
+        rule: The rule's version, like ``acme/service@2``.
+        twin_id: The twin that caused it.
+        failed: Whether it was refused. It then has no effects, and its cause stands.
+        events: The events of its effects, which follow `position`.
+        code: The code of the error, if it failed and a node gave the reason; unproven.
+        detail: The particulars of that error, only for those who may read everything; unproven.
+    """
+
+    position: int
+    rule: str
+    twin_id: str
+    failed: bool
+    events: tuple[Event, ...]
+    code: str = ""
+    detail: str = ""
+
+
+def firing_event(rule: str, twin_id: str, *, failed: bool) -> Event:
+    """Returns the event that begins a firing of a rule's version."""
+    return Event(EventKind.RULE_FAILED if failed else EventKind.RULE_FIRED, f"{rule} {twin_id}", 0)
+
+
+def firings(events: Sequence[Event], refusals: Iterable[Refusal] = ()) -> list[Firing]:
+    """Returns the firings among a receipt's events, with reasons from that receipt's refusals."""
+    reasons = {each.failed_operation: (each.code, each.detail) for each in refusals}
+    starts = [position for position, event in enumerate(events) if event.kind in RULE_KINDS]
+    result: list[Firing] = []
+    for start, end in zip(starts, [*starts[1:], len(events)], strict=False):
+        rule, _, twin_id = events[start].subject.partition(" ")
+        failed = events[start].kind is EventKind.RULE_FAILED
+        code, detail = reasons.get(start, ("", "")) if failed else ("", "")
+        effects = tuple(events[start + 1 : end])
+        result.append(Firing(start, rule, twin_id, failed, effects, code, detail))
+    return result
 
 
 def stored_detail(text: str) -> str:
@@ -213,14 +324,27 @@ def _decode_refusal(item: CanonicalValue) -> Refusal:
 
 
 def _decode_event(event: CanonicalValue) -> Event:
-    if isinstance(event, list) and len(event) == _EVENT_FIELDS:
-        name, subject, version = event
+    if isinstance(event, list) and _EVENT_FIELDS <= len(event) <= _EVENT_FIELDS + 1:
+        name, subject, version = event[0], event[1], event[2]
         if isinstance(name, str) and isinstance(subject, str) and type(version) is int:
             kind = _EVENT_KINDS.get(name)
             if kind is None:
                 raise LedgerError(Code.MALFORMED, "a receipt's event is of an unknown kind")
-            return Event(kind, subject, version)
+            if len(event) == _EVENT_FIELDS:
+                return Event(kind, subject, version)
+            effect = event[-1]
+            if isinstance(effect, bytes) and len(effect) == len(domains.ZERO_HASH):
+                return Event(kind, subject, version, effect)
     raise LedgerError(Code.MALFORMED, "a receipt's event is malformed")
+
+
+def _decode_effects(field: CanonicalValue, events: tuple[Event, ...]) -> tuple[bytes, ...]:
+    ids = [event.effect for event in events if event.effect]
+    if ids and _kinds(field) == [bytes] * len(ids):
+        effects = cast("list[bytes]", field)
+        if [effect_id(each) for each in effects] == ids:
+            return tuple(effects)
+    raise LedgerError(Code.MALFORMED, "a receipt's effects do not match their ids")
 
 
 def _kinds(value: CanonicalValue) -> list[type]:
@@ -228,7 +352,9 @@ def _kinds(value: CanonicalValue) -> list[type]:
     return [type(item) for item in value] if isinstance(value, list) else []
 
 
-_RECEIPT_FIELDS: Final = 4
+_LEAF_FIELDS: Final = 4
+_WITH_EFFECTS: Final = encode([None] * 5)[:-5]
+"""The beginning of every list of five items."""
 _EVENT_FIELDS: Final = 3
 _EVENT_KINDS: Final = {kind.value: kind for kind in EventKind}
 _OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}

@@ -1,7 +1,7 @@
 """Reads the updates of twins back from a block.
 
 A block's receipts say which operations took effect. The operations themselves are decoded from the
-signed transactions.
+signed transactions, and those of rules from the effects in the receipts.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -10,6 +10,7 @@ from typing import Final
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages
+from twinledger.twins.effects import applied_operations
 from twinledger.twins.operations import registry
 from twinledger.v1 import transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
@@ -40,12 +41,11 @@ def _read_transaction(
     authors = [a.identity for a in transaction_pb2.TransactionBody.FromString(body).authors]
     origin = pb.Origin(
         transaction_id=receipt.transaction_id,
-        authors=authors,
         block_time_us=header.time_us,
         cursor=pb.Cursor(height=header.height, index=index),
     )
-    operations = operation_messages(body)
-    for number, (operation, event) in enumerate(zip(operations, receipt.events, strict=True)):
+    signed = operation_messages(body)
+    for number, event, operation, by, _ in applied_operations(receipt, signed, authors):
         if event.version:
             update = pb.TwinUpdate(
                 twin_id=event.subject,
@@ -54,6 +54,7 @@ def _read_transaction(
                 operation_index=number,
                 origin=origin,
             )
+            update.origin.authors.extend(by)
             observed_at_us = registry.observed_at_us(operation)
             if observed_at_us is not None:
                 update.origin.observed_at_us = observed_at_us

@@ -28,6 +28,7 @@ WHOLE_TWIN = PolicyPath("")
 RELATIONSHIPS = "relationship"
 TELEMETRY = "telemetry"
 COMMANDS = "command"
+EVENTS = "event"
 
 
 class Permission(IntFlag):
@@ -185,6 +186,7 @@ _TOPS: dict[str, _Top] = {
     RELATIONSHIPS: _Top(_check_relationship, Permission.RELATE),
     TELEMETRY: _Top(names.path, Permission.WRITE),
     COMMANDS: _Top(names.path, Permission.WRITE | Permission.COMMAND),
+    EVENTS: _Top(names.path, Permission.WRITE),
 }
 
 

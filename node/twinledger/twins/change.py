@@ -58,7 +58,7 @@ def next_version(
         twin.history_head,
         twin.twin_id,
         version,
-        context.transaction_id,
+        context.history_id,
         context.operation_index,
         context.height,
         Timestamp(context.time_us),

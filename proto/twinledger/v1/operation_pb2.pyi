@@ -96,6 +96,7 @@ class Operation(google.protobuf.message.Message):
     RECORD_FIELD_NUMBER: builtins.int
     SEND_COMMAND_FIELD_NUMBER: builtins.int
     ANSWER_COMMAND_FIELD_NUMBER: builtins.int
+    RAISE_EVENT_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
     ROTATE_KEY_FIELD_NUMBER: builtins.int
@@ -149,6 +150,10 @@ class Operation(google.protobuf.message.Message):
     @property
     def answer_command(self) -> global___AnswerCommand:
         """Answers such a request."""
+
+    @property
+    def raise_event(self) -> global___RaiseEvent:
+        """Adds an event to a twin's history."""
 
     @property
     def admit_identity(self) -> global___AdmitIdentity:
@@ -219,6 +224,7 @@ class Operation(google.protobuf.message.Message):
         record: twinledger.v1.telemetry_pb2.Record | None = ...,
         send_command: global___SendCommand | None = ...,
         answer_command: global___AnswerCommand | None = ...,
+        raise_event: global___RaiseEvent | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
         rotate_key: global___RotateKey | None = ...,
@@ -234,9 +240,9 @@ class Operation(google.protobuf.message.Message):
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
 
 global___Operation = Operation
 
@@ -532,6 +538,42 @@ class MigrateTwin(google.protobuf.message.Message):
     def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
 
 global___MigrateTwin = MigrateTwin
+
+@typing.final
+class RaiseEvent(google.protobuf.message.Message):
+    """Adds an event to a twin's history and changes nothing else. Needs write at event/NAME. Raises the
+    twin's version by 1.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    NAME_FIELD_NUMBER: builtins.int
+    VALUE_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    name: builtins.str
+    """The event's name, written like the path of a property."""
+    observed_at_us: builtins.int
+    """When it happened; microseconds since 1970. Absent: not stated."""
+    @property
+    def value(self) -> twinledger.v1.value_pb2.Value:
+        """Its value, at most 8,192 bytes in canonical form. Absent: null."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        name: builtins.str = ...,
+        value: twinledger.v1.value_pb2.Value | None = ...,
+        observed_at_us: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___RaiseEvent = RaiseEvent
 
 @typing.final
 class AdmitIdentity(google.protobuf.message.Message):

@@ -27,6 +27,8 @@ class Context:
         authors: The transaction's authors, as registered now; none of them is revoked.
         transaction_index: The transaction's position in the block.
         operation_index: The operation's position in the transaction.
+        history_id: The id that a twin's history has for the operation: that of its effect if a rule
+            generated it, else that of its transaction.
         replayed: Whether the ledger has committed the operation, and a reader applies it again to
             rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
             the authors only their names, so checks that need more must be left out.
@@ -37,6 +39,7 @@ class Context:
         "authors",
         "chain_id",
         "height",
+        "history_id",
         "operation_index",
         "replayed",
         "salt",
@@ -58,6 +61,7 @@ class Context:
         operation_index: int,
         *,
         replayed: bool = False,
+        effect_id: bytes = b"",
     ) -> None:
         self.chain_id: Final = chain_id
         self.agreed: Final = agreed
@@ -68,6 +72,7 @@ class Context:
         self.authors: Final = authors
         self.transaction_index: Final = transaction_index
         self.operation_index: Final = operation_index
+        self.history_id: Final[bytes] = effect_id or transaction_id
         self.replayed: Final = replayed
 
     @property

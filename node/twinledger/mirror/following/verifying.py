@@ -13,7 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
 from twinledger.ledger.heads.note import SignedNote
-from twinledger.ledger.receipt import decode_refusals
+from twinledger.ledger.receipt import decode_refusals, receipts_match
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.proofs.bundle import Bundle
@@ -100,7 +100,7 @@ def _body(block: Received) -> Body | None:
     transactions, receipts = tuple(body.transactions), tuple(body.receipts)
     if tree_hash(transactions) != header.transactions_root:
         raise _unproven(f"block {header.height} has other transactions")
-    if tree_hash(receipts) != header.receipts_root:
+    if not receipts_match(receipts, header.receipts_root):
         raise _unproven(f"block {header.height} has other receipts")
     return Body(transactions, receipts, decode_refusals(body.refusals) if body.refusals else ())
 

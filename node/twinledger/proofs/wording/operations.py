@@ -32,6 +32,7 @@ class Verb(Enum):
     MAKE = "made"
     MOVE = "moved"
     PROPOSE = "proposed"
+    RAISE = "raised"
     RECORD = "recorded"
     REGISTER = "registered"
     REMOVE = "removed"
@@ -196,6 +197,12 @@ def _answer(message: operation_pb2.AnswerCommand) -> Actions:
     return [(Verb.ANSWER, f"{request} {answer}")]
 
 
+def _raise(message: operation_pb2.RaiseEvent) -> Actions:
+    content = _optional_value(message, "value")
+    given = "" if content is None else f" with the value {value(content)}"
+    return [(Verb.RAISE, f"the event {name(message.name)}{given} on {name(message.twin_id)}")]
+
+
 def _optional_value(message: Any, field: str) -> CanonicalValue:
     content = optional(message, field)
     return None if content is None else values.from_wire(content, _ANY_DEPTH)
@@ -351,6 +358,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "record": _record,
     "send_command": _send,
     "answer_command": _answer,
+    "raise_event": _raise,
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,

@@ -183,7 +183,7 @@ def changes_of(execution: Execution) -> list[Change]:
     listed: list[bytes] = []
     for update in execution.updates:
         twin_id, version, index = update.twin_id, update.version, update.transaction_index
-        position = _POSITION.pack(index, update.operation_index, ids[index])
+        position = _POSITION.pack(index, update.operation_index, update.effect_id or ids[index])
         changes.append((update_key(twin_id, version), _HEIGHT.pack(height) + position))
         listed.append(_HEIGHT.pack(version) + position + twin_id.encode())
     if listed:

@@ -14,6 +14,10 @@ from twinledger.twins.state_kinds import StateKind
 class Viewer(Protocol):
     """The rights of a caller who reads a twin's updates."""
 
+    def reads(self, twin_id: TwinId, path: str) -> bool:
+        """Returns whether the caller may read a path of a twin."""
+        ...
+
     def reads_kind(self, kind: StateKind, twin_id: TwinId, leaf_key: str) -> bool:
         """Returns whether the table of state kinds lets the caller read a record of a twin."""
         ...

@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.twins.operations import (
     commands,
+    events,
     lifecycle,
     migration,
     models,
@@ -70,6 +71,7 @@ def _register_all() -> dict[str, Kind]:
             *policy.KINDS,
             *telemetry.KINDS,
             *commands.KINDS,
+            *events.KINDS,
         ],
         consortium_kinds=[
             *identities.KINDS,

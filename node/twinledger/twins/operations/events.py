@@ -1,0 +1,73 @@
+"""The operation that raises an event on a twin.
+
+An event changes no part of the twin. It raises the version, and so reaches histories and watches.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.ledger import names
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import StateDraft
+from twinledger.ledger.values import from_wire
+from twinledger.twins.access_rules import EVENTS, Permission
+from twinledger.twins.change import store_update
+from twinledger.twins.operations.guard import Guard, rules_work
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer
+from twinledger.twins.reading import load_active_twin
+from twinledger.v1 import operation_pb2
+
+VALUE_BYTES_MAX: Final = 8_192
+"""The canonical size of an event's value."""
+
+
+@dataclass(frozen=True, slots=True)
+class RaiseEvent:
+    """An event of a twin, at its `path` in access rules. The state does not hold its value."""
+
+    twin_id: TwinId
+    path: str
+
+
+def _read_raise(message: operation_pb2.RaiseEvent, limits: Limits) -> RaiseEvent:
+    twin_id = names.twin_id(message.twin_id)
+    name = names.path(message.name, limits.max_path_depth)
+    size = len(encode(from_wire(message.value, limits))) if message.HasField("value") else 0
+    if size > VALUE_BYTES_MAX:
+        detail = f"the event's value has {size:,} bytes; the limit is {VALUE_BYTES_MAX:,}"
+        raise LedgerError(Code.BAD_VALUE, detail)
+    return RaiseEvent(twin_id, f"{EVENTS}/{name}")
+
+
+def raise_event(state: StateDraft, operation: RaiseEvent, context: Context) -> Event:
+    """Adds an event to a twin's history.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED or SIGN_OFF_MISSING.
+    """
+    twin = load_active_twin(state, operation.twin_id)
+    Guard.of(state, twin, context).require(Permission.WRITE, (operation.path,), None)
+    return store_update(state, twin, context, EventKind.EVENT_RAISED)
+
+
+def _disclose(message: operation_pb2.RaiseEvent, viewer: Viewer) -> operation_pb2.RaiseEvent | None:
+    return message if viewer.reads(TwinId(message.twin_id), f"{EVENTS}/{message.name}") else None
+
+
+KINDS: Final = (
+    TwinOperationKind(
+        message=operation_pb2.RaiseEvent,
+        read=_read_raise,
+        apply=raise_event,
+        work=120,
+        extra_work=lambda event, authors: 2 * rules_work(event.path, authors),
+        disclose=_disclose,
+    ),
+)
