@@ -13,7 +13,11 @@ def main() -> None:
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     # At Python's own threshold a quarter of the start goes into collecting while modules load.
     gc.set_threshold(50_000)
-    root(prog_name="twinledger")
+    try:
+        root(prog_name="twinledger")
+    finally:
+        # Else the interpreter spends a fifth of a short command on freeing its modules at exit.
+        gc.freeze()
 
 
 if __name__ == "__main__":

@@ -75,16 +75,23 @@ def test_every_test_that_the_page_of_faults_cites_exists() -> None:
     assert set(cited) - {file.stem for file in (ROOT / "tests").rglob("test_*.py")} == set()
 
 
-@pytest.mark.parametrize("name", ["README.md", "extending.md"])
-def test_every_class_and_method_that_the_architecture_names_exists(name: str) -> None:
+@pytest.fixture(scope="module")
+def defined() -> set[str]:
+    """The names of all classes and of their methods."""
     files = [file for root in SOURCES[1:] for file in root.rglob("*.py*") if file.suffix != ".pyc"]
-    defined = {
+    return {
         named
         for file in files
         for node in ast.parse(file.read_text()).body
         if isinstance(node, ast.ClassDef)
         for named in (node.name, *(f"{node.name}.{getattr(m, 'name', '')}" for m in node.body))
     }
+
+
+@pytest.mark.parametrize("name", ["README.md", "extending.md"])
+def test_every_class_and_method_that_the_architecture_names_exists(
+    name: str, defined: set[str]
+) -> None:
     text = (ROOT / "docs" / "architecture" / name).read_text()
     named = set(re.findall(r"`([A-Z][a-z]\w*(?:\.\w+)?)`", text))
     assert named - defined == named & {"Submit", "ForwardTransactions", "Prove", "Operation.kind"}

@@ -6,6 +6,7 @@ Nothing here has a clock or a thread: a world is what its seed says.
 import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from hashlib import sha256
 
 from tests.unit.ledger.trees import MemoryHistory
@@ -33,6 +34,7 @@ def now_us() -> int:
     return 1000 * 1_000_000
 
 
+@cache
 def key_of(number: int) -> SigningKey:
     return SigningKey.load(sha256(b"witness %d" % number).digest())
 
