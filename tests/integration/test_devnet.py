@@ -13,6 +13,8 @@ from typing import Any
 
 import pytest
 
+from tests.integration.commands import answer, run
+from tests.lengths import only_full
 from twinledger.client import Code, LedgerError, connect_sync
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -40,9 +42,7 @@ def environment() -> dict[str, str]:
 
 
 def status(folder: Path) -> Any:
-    done = command("devnet", "status", "--dir", folder, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
+    return answer("devnet", "status", "--dir", folder)
 
 
 @pytest.fixture
@@ -74,8 +74,8 @@ def test_a_devnet_comes_up_survives_its_leader_and_keeps_what_it_stored(folder: 
 
         (dead,) = [node for node in status(folder)["nodes"] if node["name"] == name]
         assert (dead["pid"], dead["role"], dead["head"]) == (None, None, None)
-        again = command("devnet", "kill", name, "--dir", folder, "--json")
-        assert again.returncode == 1
+        again = run("devnet", "kill", name, "--dir", folder)
+        assert again.exit_code == 1
         assert json.loads(again.stderr)["code"] == "NO_SUCH_NODE"
 
         restarted = command("devnet", "restart", name, "--dir", folder)
@@ -101,7 +101,7 @@ def test_nobody_leads_a_devnet_that_is_down(folder: Path) -> None:
     with pytest.raises(LedgerError) as raised:
         asyncio.run(net.kill("leader"))
     assert raised.value.code is Code.NO_LEADER
-    done = command("devnet", "kill", "nowhere-1", "--dir", folder, "--json")
+    done = run("devnet", "kill", "nowhere-1", "--dir", folder)
     assert json.loads(done.stderr)["code"] == "NO_SUCH_NODE"
     assert net.down().stopped == ()
 
@@ -136,7 +136,7 @@ def test_nodes_that_cannot_agree_on_a_leader_are_not_reported_as_up(folder: Path
     assert leader_of(asyncio.run(net.up(UP_SECONDS))) is not None
 
 
-@pytest.mark.parametrize("json_too", [False, True])
+@pytest.mark.parametrize("json_too", [True, *only_full([False])])
 def test_in_the_foreground_it_takes_everything_down_when_interrupted(
     folder: Path, json_too: bool
 ) -> None:

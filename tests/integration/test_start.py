@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.single_node import SingleNode
+from tests.lengths import only_full
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey
 from twinledger.storage.folder.data_folder import DataFolder
@@ -97,9 +98,17 @@ FAULTS: dict[str, tuple[Callable[[Path], None], int]] = {
     "DATA_DAMAGED in the log": (flipped_bit, EX_DATAERR),
     "DATA_DAMAGED in the folder's record": (unknown_format, EX_DATAERR),
 }
+ALIKE = (
+    "CONFIG_INVALID without a genesis file",
+    "CONFIG_INVALID for another node",
+    "DATA_DAMAGED in the log",
+)
+"""Each start takes a process, and other tests start a node that ends with the same code."""
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize(
+    "fault", [*(each for each in FAULTS if each not in ALIKE), *only_full(ALIKE)]
+)
 def test_a_fault_at_start_has_its_code_and_its_exit(folder, fault):
     break_it, exit_code = FAULTS[fault]
     break_it(folder)

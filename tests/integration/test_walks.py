@@ -23,6 +23,7 @@ DAY = [
 ]
 
 
+@pytest.mark.full
 def test_a_day_of_ordinary_operations_disturbs_nobody(tmp_path: Path) -> None:
     walked = walk(lambda: real_world(tmp_path), DAY)
     assert walked.failure is None, f"{BEGIN}{walked}"

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from tests.lengths import only_full
 from twinledger.consensus import configuration
 from twinledger.simulation import draw_knobs, membership_checks
 from twinledger.simulation.disk import Disk
@@ -40,7 +41,7 @@ def lost(world: World) -> list[Process]:
     return [process for process in world.context.processes.values() if process.damaged]
 
 
-@pytest.mark.parametrize("seeds", [range(710, 716), range(727, 733)])
+@pytest.mark.parametrize("seeds", [range(710, 716), *only_full([range(727, 733)])])
 def test_a_node_that_lost_data_is_removed_and_its_successor_starts_as_a_learner(
     seeds: range,
 ) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lengths import only_full
 from twinledger.simulation import InvariantBroken, run
 from twinledger.simulation.disk import Disk
 from twinledger.simulation.process import Process
@@ -17,7 +18,7 @@ print(run(11, 5, 2000).trace_hash)
 """
 
 
-@pytest.mark.parametrize("seed", range(600, 606))
+@pytest.mark.parametrize("seed", [600, 601, *only_full(range(602, 606))])
 def test_two_runs_of_a_seed_are_identical(seed: int) -> None:
     assert run(seed, 5, 3_000) == run(seed, 5, 3_000)
 

@@ -34,13 +34,13 @@ def check_group(group: int, record_property: Property) -> None:
     assert sum(result.crashes for result in results) > 5 * GROUP
 
 
-@pytest.mark.parametrize("group", range(2))
+@pytest.mark.parametrize("group", range(1))
 def test_every_seed_is_sound(group: int, record_property: Property) -> None:
     check_group(group, record_property)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("group", range(2, 130))
+@pytest.mark.parametrize("group", range(1, 130))
 def test_every_further_seed_is_sound(group: int, record_property: Property) -> None:
     check_group(group, record_property)
 

@@ -19,7 +19,9 @@ def world_of(seed: int) -> NewWorld:
     return partial(simulated, 7 if seed % 50 == 2 else FOUNDERS, round_trip_s)
 
 
-@pytest.mark.parametrize(("founders", "round_trip_s"), [(4, 0.0), (4, 0.3), (7, 0.0)])
+@pytest.mark.parametrize(
+    ("founders", "round_trip_s"), [(4, 0.0), (4, 0.3), pytest.param(7, 0.0, marks=pytest.mark.full)]
+)
 def test_one_operation_of_each_kind_disturbs_nobody(founders: int, round_trip_s: float) -> None:
     walked = walk(partial(simulated, founders, round_trip_s), ONE_OF_EACH)
     assert walked.failure is None, str(walked)

@@ -128,14 +128,14 @@ def test_every_option_is_explained() -> None:
     ("missing", "verb", "extra"),
     [
         ("grpc", "twin --help", "client"),
-        ("rich", "tx --help", "client"),
-        ("plyvel", "devnet --help", "node"),
+        pytest.param("rich", "tx --help", "client", marks=pytest.mark.full),
+        pytest.param("plyvel", "devnet --help", "node", marks=pytest.mark.full),
         ("plyvel", "node run --config nowhere.toml", "node"),
-        ("grpc", "node run --config nowhere.toml", "node"),
+        pytest.param("grpc", "node run --config nowhere.toml", "node", marks=pytest.mark.full),
         ("grpc", "node status --node utility-1", "client"),
         ("pydantic", "node status --config nowhere.toml", "node"),
         ("plyvel", "consortium recover statement --config nowhere.toml --out nothing", "node"),
-        ("rich", "demo water --dir nowhere", "demo"),
+        pytest.param("rich", "demo water --dir nowhere", "demo", marks=pytest.mark.full),
         ("wntr", "demo water --dir nowhere", "demo"),
     ],
 )

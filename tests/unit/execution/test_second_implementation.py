@@ -224,7 +224,7 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
 
 @pytest.mark.parametrize(
     "seeds",
-    [range(4), pytest.param(range(4, 200), marks=[pytest.mark.full, pytest.mark.timeout(3_600)])],
+    [range(2), pytest.param(range(2, 200), marks=[pytest.mark.full, pytest.mark.timeout(3_600)])],
     ids=["some", "many"],
 )
 @pytest.mark.parametrize(

@@ -6,10 +6,12 @@ import struct
 import subprocess
 import sys
 from collections.abc import Iterator
+from itertools import islice
 
 import pytest
 from google.protobuf.descriptor import Descriptor
 
+from tests.lengths import only_full
 from tests.unit.execution.test_transaction import ADMIN, CHAIN, GATEWAY, SALT
 from tests.unit.ledger.mutations import STRANGE, fields_of, mutated, tag, varint
 from tests.unit.ledger.one_form import has_one_form, well_formed
@@ -165,10 +167,11 @@ def read(raw: bytes) -> bool:
     return True
 
 
-def test_both_runtimes_of_protobuf_take_the_same_transactions_for_well_formed():
-    raws = [HONEST, *map(with_columns, OTHER_COLUMNS.values()), *mutations()]
+@pytest.mark.parametrize("count", [MUTATIONS // 3, *only_full([MUTATIONS])])
+def test_both_runtimes_of_protobuf_take_the_same_transactions_for_well_formed(count: int):
+    raws = [HONEST, *map(with_columns, OTHER_COLUMNS.values()), *islice(mutations(), count)]
     here = [well_formed(raw) for raw in raws]
-    assert 50 < sum(here) < MUTATIONS // 2
+    assert count // 60 < sum(here) < count // 2
     other = subprocess.run(
         [sys.executable, "-m", "tests.unit.ledger.one_form"],
         input="\n".join(raw.hex() for raw in raws),

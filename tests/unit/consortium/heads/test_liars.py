@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.lengths import seeds
 from tests.unit.consortium.heads.world import Branch, Honest, World, name_of, signed, witnesses
 from twinledger.consortium.heads.claims import Purpose
 
@@ -13,7 +14,7 @@ def liars_of(members: int) -> int:
 
 
 @pytest.mark.parametrize("members", [4, 5, 6, 7])
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(2, 6))
 def test_up_to_f_liars_certify_no_two_histories(members: int, seed: int) -> None:
     liars = liars_of(members)
     honest = members - liars
@@ -25,7 +26,7 @@ def test_up_to_f_liars_certify_no_two_histories(members: int, seed: int) -> None
 
 
 @pytest.mark.parametrize("members", [4, 5, 6, 7])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(1, 4))
 def test_without_a_fork_honest_nodes_certify_and_nobody_is_named(members: int, seed: int) -> None:
     world = World(seed, ["a"] * members, fork=40, heights=40)
     world.run(60)
@@ -35,7 +36,7 @@ def test_without_a_fork_honest_nodes_certify_and_nobody_is_named(members: int, s
 
 
 @pytest.mark.parametrize("members", [4, 5, 6, 7])
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(2, 6))
 def test_when_a_fork_is_forced_the_evidence_names_exactly_the_double_signers(
     members: int, seed: int
 ) -> None:
