@@ -1,7 +1,7 @@
 """The catalogue of errors: for every code its message, the next step and its gRPC status.
 
 The one table behind ``LedgerError.message``, the services' status codes and ``docs/errors.md``;
-each module here holds one of its sections. ``steps`` holds the commands that advice may name.
+the modules here hold its sections. ``steps`` holds the commands that advice may name.
 
 A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
 ``python -m twinledger.ledger.catalogue.page > docs/errors.md``. An operation may raise only the
@@ -22,9 +22,9 @@ from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.recovery import RECOVERY
-from twinledger.ledger.catalogue.series import SERIES
+from twinledger.ledger.catalogue.rules import RULES
 from twinledger.ledger.catalogue.transaction import TRANSACTION
-from twinledger.ledger.catalogue.twins import TWINS
+from twinledger.ledger.catalogue.twins import SERIES, TWINS
 
 SECTIONS: dict[str, dict[Code, Entry]] = {
     "The transaction": TRANSACTION,
@@ -33,6 +33,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Models": MODELS,
     "Series": SERIES,
     "Commands": COMMANDS,
+    "Rules": RULES,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
     "Recovery": RECOVERY,
@@ -49,6 +50,6 @@ CATALOGUE: dict[Code, Entry] = {
 }
 
 REJECTIONS: frozenset[Code] = frozenset(
-    [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *IDENTITIES, *GOVERNANCE]
+    [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *RULES, *IDENTITIES, *GOVERNANCE]
 )
 """The codes with which execution refuses a transaction because of its content."""

@@ -1,0 +1,6 @@
+"""Rules that act by themselves: their expressions, their definitions and their records.
+
+Expressions are a subset of CEL, specified in ``docs/formats``, "Rules". Read ``operands`` (values,
+failures and steps), ``operators`` and ``conversions`` (what the functions do), ``functions`` (their
+table), ``expressions`` (the checked tree) and ``evaluating``.
+"""
