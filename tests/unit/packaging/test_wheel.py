@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[3]
 PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
     *("compiled", "credentials", "dtdl", "files", "maintenance", "mirror"),
-    *("proofs", "queries", "simulation", "storage", "twins", "v1"),
+    *("proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
 }
 
 

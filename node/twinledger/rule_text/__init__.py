@@ -1,0 +1,23 @@
+"""Translates the text of rules into the syntax trees that the ledger stores, and checks them.
+
+It runs in clients only, so no parser is part of consensus, and it does no I/O. The reverse
+direction needs no parser: it is `twins.rules.printing`.
+
+Read in this order: ``grammar.lark``, ``syntax`` (runs it), ``parser`` with ``expressions`` and
+``literals`` (from lark's tree to messages), ``problems``; then ``checker`` (a rule against its
+models), ``inference`` (the types of expressions) and ``explaining`` (a rule in sentences).
+"""
+
+from twinledger.rule_text.checker import Checked, check_rule, models_named
+from twinledger.rule_text.parser import parse_expression, parse_rule
+from twinledger.rule_text.problems import InvalidRule, Problem
+
+__all__ = [
+    "Checked",
+    "InvalidRule",
+    "Problem",
+    "check_rule",
+    "models_named",
+    "parse_expression",
+    "parse_rule",
+]

@@ -1,0 +1,250 @@
+"""Gives every part of an expression a type, and reports what could only fail in execution.
+
+A part with an error has the type ``any``, which fits everywhere, so one mistake is reported once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from typing import Final
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.untrusted import shortened
+from twinledger.rule_text.expressions import Positions
+from twinledger.rule_text.model_types import ANY, TwinModel, Type, part_type, type_of
+from twinledger.rule_text.parser import ledger_words
+from twinledger.rule_text.problems import Problem, problem_at
+from twinledger.twins.models import ValueType
+from twinledger.twins.rules.evaluating import (
+    MAX_STEPS,
+    MISSING,
+    EvaluationError,
+    Meter,
+    OutOfSteps,
+    evaluate,
+)
+from twinledger.twins.rules.expressions import read_expression
+from twinledger.twins.rules.functions import FUNCTIONS, Function
+from twinledger.twins.rules.printing import print_expression
+from twinledger.v1.rule_pb2 import Expression
+
+PROBLEMS_MAX: Final = 20
+_ALL_STEPS_MAX: Final = 10 * MAX_STEPS
+"""After so many steps no further constant of a rule is evaluated."""
+_TEXT_LENGTH_MAX: Final = 200
+_NUMBERS: Final = frozenset({"int", "double"})
+_SIGNS: Final = {"neg": "-", "[]": "an index"}
+
+_Variables = Mapping[str, Type]
+
+
+class Report:
+    """The errors and warnings so far, each at a part of the rule's message."""
+
+    def __init__(self, text: str, positions: Positions) -> None:
+        self._text = text
+        self._positions = positions
+        self.errors: list[tuple[int, str]] = []
+        self._warnings: list[tuple[int, str]] = []
+
+    def error(self, part: object, message: str) -> None:
+        """Adds an error."""
+        self.errors.append((self._positions.of(part), message))
+
+    def warn(self, part: object, message: str) -> None:
+        """Adds a warning."""
+        self._warnings.append((self._positions.of(part), message))
+
+    @contextmanager
+    def refusals(self, part: object) -> Iterator[None]:
+        """Turns a `LedgerError` into an error at this part, and goes on after the block."""
+        try:
+            yield
+        except LedgerError as error:
+            self.error(part, ledger_words(error))
+
+    def problems(self) -> tuple[Problem, ...]:
+        """Returns the first errors in the text."""
+        return self._first(self.errors)
+
+    def warnings(self) -> tuple[Problem, ...]:
+        """Returns the first warnings in the text."""
+        return self._first(self._warnings)
+
+    def _first(self, entries: Sequence[tuple[int, str]]) -> tuple[Problem, ...]:
+        return tuple(problem_at(self._text, *each) for each in sorted(entries)[:PROBLEMS_MAX])
+
+
+class Inference:
+    """Types the expressions of one rule.
+
+    Attributes:
+        types: The type of each distinct part but the literals, by its text.
+    """
+
+    def __init__(self, model: TwinModel | None, report: Report) -> None:
+        self._model = model
+        self._report = report
+        self._steps = 0
+        self.types: Final[dict[str, str]] = {}
+
+    def condition(self, message: Expression) -> None:
+        """Checks an expression that must be true or false."""
+        result = self._type(message, {})
+        if result.kind not in ("bool", "any"):
+            advice = "write a comparison, like x > 0"
+            self._report.error(message, f"a condition must be a bool, not {result}; {advice}")
+
+    def value(self, message: Expression, schema: ValueType | None) -> None:
+        """Checks an expression whose value is stored, in a model's schema if there is one."""
+        result = self._type(message, {})
+        if "duration" in str(result).split():
+            self._report.error(message, "a duration cannot be stored; write int(...) for seconds")
+        elif schema is not None and result.constant is not None:
+            with self._report.refusals(message):
+                schema.conform(result.constant[0])
+        elif schema is not None and not _fits(result, wanted := type_of(schema)):
+            convert = "round" if (wanted.kind, result.kind) == ("int", "double") else wanted.kind
+            is_plain = convert in ("round", "int", "double", "string")
+            advice = f"write {convert}(...)" if is_plain else "write a value of that type"
+            with self._report.refusals(message):
+                raise schema.model.violation(schema.path, f"is {wanted}, not {result}; {advice}")
+
+    def _type(self, message: Expression, variables: _Variables) -> Type:
+        if kind := message.literal.WhichOneof("kind"):
+            value = None if kind == "null_value" else getattr(message.literal, kind)
+            return Type(kind.removesuffix("_value"), constant=(value,), is_fixed=True)
+        result, unit = ANY, ""
+        with self._report.refusals(message):
+            if message.call:
+                result = self._call(message, variables)
+            elif message.variable:
+                result = variables[message.variable]
+            elif self._model is not None:
+                result, unit = self._model.read_type(message.read), self._model.unit(message.read)
+        text = shortened(print_expression(message), _TEXT_LENGTH_MAX)
+        self.types.setdefault(text, f"{result} in {unit}" if unit else str(result))
+        return result
+
+    def _call(self, message: Expression, variables: _Variables) -> Type:
+        name, errors_before = message.call, len(self._report.errors)
+        arguments: list[Type] = []
+        for argument in message.arguments:
+            if name in ("exists", "all") and len(arguments) == 1:
+                variables = {**variables, argument.variable: _element(arguments[0])}
+            arguments.append(self._type(argument, variables))
+        if name == ".":
+            result = part_type(arguments[0], message.arguments[1].literal.string_value)
+        else:
+            result = self._result(message, arguments)
+        is_fixed = name != "now" and all(each.is_fixed for each in arguments)
+        if name in ("/", "%") and arguments[1].constant == (0,):
+            self._report.error(message, "this divides by zero; write another divisor")
+        if len(self._report.errors) > errors_before:
+            return result
+        if name in ("==", "!=", "in"):
+            self._compare(message, *arguments)
+        # A field alone may fail where has() around it does not.
+        return self._evaluated(message, result) if is_fixed and name != "." else result
+
+    def _result(self, message: Expression, arguments: Sequence[Type]) -> Type:
+        name = message.call
+        if name in ("list", "map"):
+            return Type(name, _common(arguments if name == "list" else arguments[1::2]))
+        kinds = _result_kinds(FUNCTIONS[name], [each.kind for each in arguments])
+        if not kinds:
+            self._report.error(message, _mismatch(FUNCTIONS[name], arguments))
+            return ANY
+        if name == "?:":
+            return _common(arguments[1:]) or ANY
+        if name == "[]" or (name in ("min", "max") and len(arguments) == 1):
+            return arguments[0].item or ANY
+        return Type(kinds.pop()) if len(kinds) == 1 else ANY
+
+    def _compare(self, message: Expression, left: Type, right: Type) -> None:
+        """Reports a comparison that has the same result whatever the twin holds."""
+        if message.call == "in":
+            right = _element(right)
+        kinds = {left.kind, right.kind}
+        if "any" not in kinds and len(kinds) > 1 and kinds != _NUMBERS:
+            advice = "write has(...) to test for a value" if "null" in kinds else "convert one side"
+            self._report.error(message, f"{left} and {right} are never equal; {advice}")
+            return
+        for one, other in ((left, right), (right, left)):
+            if one.schema and one.schema.text.startswith("enum:") and other.constant is not None:
+                one.schema.conform(other.constant[0])
+
+    def _evaluated(self, message: Expression, result: Type) -> Type:
+        """Evaluates a part that depends on nothing, and returns its type with its value."""
+        if self._steps > _ALL_STEPS_MAX:
+            return result
+        # A duration cannot be a result, so failures are looked for inside size([...]).
+        listed = Expression(call="list", arguments=[message])
+        try:
+            self._evaluate(Expression(call="size", arguments=[listed]))
+        except EvaluationError as error:
+            self._report.error(message, f"this always fails: {error.reason}")
+            return result
+        except (OutOfSteps, LedgerError):
+            return result
+        with suppress(EvaluationError):
+            result = replace(result, constant=(self._evaluate(message),))
+        return replace(result, is_fixed=True)
+
+    def _evaluate(self, message: Expression) -> CanonicalValue:
+        meter = Meter(MAX_STEPS)
+        try:
+            return evaluate(read_expression(message), lambda _path: MISSING, 0, meter)
+        finally:
+            self._steps += meter.used
+
+
+def _element(collection: Type) -> Type:
+    """Returns the type of a list's items or of a map's keys."""
+    if collection.kind == "map":
+        return Type("string")
+    return collection.item or ANY
+
+
+def _common(types: Sequence[Type]) -> Type | None:
+    """Returns the type that all have, or None."""
+    if len({str(each) for each in types}) != 1 or types[0].kind == "any":
+        return None
+    return Type(types[0].kind, types[0].item)
+
+
+def _fits(given: Type, wanted: Type) -> bool:
+    if "any" in (given.kind, wanted.kind) or (given.kind, wanted.kind) == ("int", "double"):
+        return True
+    return given.kind == wanted.kind and _fits(given.item or ANY, wanted.item or ANY)
+
+
+def _result_kinds(function: Function, kinds: Sequence[str]) -> set[str]:
+    """Returns the results of all signatures that fit. More arguments are taken pair by pair."""
+    is_paired = function.variadic and len(kinds) > 1
+    groups = [(kinds[0], each) for each in kinds[1:]] if is_paired else [tuple(kinds)]
+    results: set[str] = set()
+    for group in groups:
+        fitting = {
+            signature.result
+            for signature in function.signatures
+            if len(signature.parameters) == len(group)
+            and all(
+                a == b or "any" in (a, b) for a, b in zip(signature.parameters, group, strict=True)
+            )
+        }
+        if not fitting:
+            return set()
+        results |= fitting
+    return results
+
+
+def _mismatch(function: Function, arguments: Sequence[Type]) -> str:
+    kinds = [each.kind for each in arguments]
+    near = [each for each in function.signatures if each.parameters[:1] == (kinds[0],)]
+    taken = ", ".join(f"({', '.join(each.parameters)})" for each in near or function.signatures)
+    name = _SIGNS.get(function.name, function.name)
+    return f"{name} cannot take ({shortened(', '.join(kinds), 60)}); give it {taken}"

@@ -1,0 +1,148 @@
+"""The types that a model gives to the paths of a rule."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import shortened
+from twinledger.rule_text.problems import cite, suggestion
+from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
+from twinledger.twins.models.describing import all_parts, unit_at
+from twinledger.twins.models.table import escaped
+from twinledger.twins.rules.printing import print_path
+from twinledger.v1.model_pb2 import Model
+
+_KINDS: Final = {
+    "boolean": "bool",
+    "array": "list",
+    **dict.fromkeys(("integer", "long"), "int"),
+    **dict.fromkeys(("double", "float"), "double"),
+    **dict.fromkeys(("string", "date", "time", "duration"), "string"),
+    "dateTime": "any",  # a timestamp or a text
+}
+"""The kinds of value by DTDL's schemas. All others but enums are maps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Type:
+    """The type of an expression.
+
+    Attributes:
+        kind: A type's name in the table of functions; ``any`` if only execution will know.
+        item: The type of a list's items or of a map's values, if they are known to have one.
+        schema: The model's own type, for a value that is read from a twin.
+        is_fixed: Whether its value depends on neither the twin nor the time.
+        constant: That value alone in a tuple, if it is known and no duration.
+    """
+
+    kind: str
+    item: Type | None = None
+    schema: ValueType | None = None
+    is_fixed: bool = False
+    constant: tuple[CanonicalValue] | None = None
+
+    def __str__(self) -> str:
+        return self.kind if self.item is None else f"{self.kind} of {self.item}"
+
+
+ANY: Final = Type("any")
+
+
+def type_of(schema: ValueType) -> Type:
+    """Returns the type of the values that a model's schema allows."""
+    term, _, inner = schema.text.partition(":")
+    if term == "enum":
+        return Type("string" if f'\n#{inner}/"' in schema.model.table else "int", None, schema)
+    item = type_of(schema._replace(text=inner)) if term in ("array", "map") else None
+    return Type(_KINDS.get(term, "map"), item, schema)
+
+
+class TwinModel:
+    """A twin's model, asked with the paths of rules. Its methods raise MODEL_VIOLATION."""
+
+    def __init__(self, model_id: str, models: Mapping[str, Model]) -> None:
+        """Compiles a model from `models`, which has all that it needs."""
+        known: dict[str, CompiledModel] = {}
+
+        def compiled(each: str) -> CompiledModel | None:
+            if each not in known and each in models:
+                known[each] = compile_model(read_model(models[each]), compiled)
+            return known.get(each)
+
+        compiled(model_id)
+        self.compiled: Final = known[model_id]
+        self._parts: Final = {part.path: part for part in all_parts(model_id, models)}
+
+    def series(self) -> list[str]:
+        """Returns the paths of its telemetry."""
+        return [path for path, part in self._parts.items() if part.kind == "telemetry"]
+
+    def unit(self, path: str) -> str:
+        """Returns the unit at a path with its section; empty if it has none."""
+        return unit_at(self._parts, path.partition("/")[2])
+
+    def read_type(self, path: str) -> Type:
+        """Returns the type of what a rule reads at a path with its section."""
+        section, _, rest = path.partition("/")
+        name, keys = self._content(rest, "property", "telemetry")
+        is_series = self._parts[name].kind == "telemetry"
+        if is_series != (section == "telemetry"):
+            kind, right = ("telemetry", "telemetry") if is_series else ("a property", "reported")
+            raise self._violation(name, f"is {kind}; write {print_path(f'{right}/{rest}')}")
+        if is_series:
+            result = type_of(self.compiled.series_type(name))
+        else:
+            result = type_of(self.compiled.property_type(Section(section), name))
+        for key in keys:
+            result = part_type(result, key)
+        return result
+
+    def written_schema(self, path: str) -> ValueType:
+        """Returns the schema of a property that a rule sets."""
+        section, _, rest = path.partition("/")
+        self._content(rest, "property")
+        return self.compiled.property_type(Section(section), rest)
+
+    def request_schema(self, command: str) -> ValueType | None:
+        """Returns the schema of a command's value; None if it takes none."""
+        self._content(command, "command")
+        return self.compiled.command_types(command).request
+
+    def require_relationship(self, name: str) -> None:
+        """Raises unless the model has this relationship."""
+        self._content(name, "relationship")
+
+    def _content(self, path: str, *kinds: str) -> tuple[str, list[str]]:
+        """Returns the content of one of these kinds that a path begins with, and the rest."""
+        name, *rest = path.split("/")
+        if rest and name in self._parts and self._parts[name].kind == "component":
+            name = f"{name}/{rest.pop(0)}"
+        part = self._parts.get(name)
+        if part is not None and part.kind in kinds:
+            return name, rest
+        known = [each.replace("/", ".") for each, it in self._parts.items() if it.kind in kinds]
+        listed = shortened(", ".join(known), 200)
+        hint = suggestion(name.replace("/", "."), known) or (
+            f"; write one of {listed}" if known else "; the model has none"
+        )
+        wanted = " or ".join(kinds)
+        fault = f"is no {wanted}" if part is None else f"is its {part.kind}, not a {wanted}"
+        raise self._violation(name, fault + hint)
+
+    def _violation(self, name: str, rule: str) -> LedgerError:
+        return self.compiled.violation(name.replace("/", "."), rule)
+
+
+def part_type(whole: Type, key: str) -> Type:
+    """Returns the type of a field or entry, or raises MODEL_VIOLATION."""
+    if whole.schema is not None and whole.schema.text.startswith("object:"):
+        return type_of(whole.schema.part(escaped(key)))
+    if whole.kind not in ("map", "any"):
+        detail = f"a value of type {whole} has no field {cite(key)}; only a map has fields"
+        raise LedgerError(Code.MODEL_VIOLATION, detail)
+    return whole.item or ANY

@@ -1,0 +1,139 @@
+"""Runs the grammar over a text, and words its syntax errors. Only this module uses lark."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Set as AbstractSet
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+from twinledger.rule_text.problems import TextError, cite, left_out
+from twinledger.twins.rules.printing import UNITS_US
+
+if TYPE_CHECKING:
+    from lark import Lark
+
+Branch: TypeAlias = Any
+"""A tree or a token of lark. The grammar says which children it has."""
+
+TEXT_LENGTH_MAX: Final = 500_000
+TOKENS_MAX: Final = 30_000
+"""Both are beyond the printed form of the largest rule."""
+
+_WORD: Final = re.compile(r"\w+|.", re.DOTALL)
+_OPERATORS: Final = frozenset(
+    {"COMPARISON", "FACTOR", "PLUS", "MINUS", "IN", "QMARK", "_AND", "_OR", "DOT", "LSQB"}
+)
+_TERMINALS: Final = {
+    "$END": "the end",
+    "COLON": '":"',
+    "COMMA": '","',
+    "DOT": '"."',
+    "DURATION": "a duration like 5m or 1d",
+    "EQUAL": '"="',
+    "LPAR": '"("',
+    "NAME": "a name",
+    "QUOTED_NAME": "a name",
+    "RBRACE": '"}"',
+    "RPAR": '")"',
+    "RSQB": '"]"',
+    "RULE_NAME": "the rule's name",
+    "STRING": "a text in quotes",
+    "_AT": '"at most once in"',
+    "_RELATED": '"related by"',
+    "_RULE": '"rule" and its name',
+    "_WITHIN": '"within" and a duration',
+}
+_HABITS: Final = {"=": "==", "and": "&&", "&": "&&", "or": "||", "|": "||", "AND": "&&", "OR": "||"}
+"""Operators of other languages, with ours."""
+
+
+@cache
+def _parser() -> Lark:
+    # Importing lark and building its tables takes a tenth of a second, which few commands need.
+    from lark import Lark  # noqa: PLC0415
+
+    return Lark.open(
+        "grammar.lark",
+        rel_to=__file__,
+        parser="lalr",
+        start=["rule", "expression"],
+        propagate_positions=True,
+    )
+
+
+def syntax_tree(text: str, start: str) -> Branch:
+    """Returns lark's tree of a `rule` or an `expression`, or raises TextError. Never recurses."""
+    from lark import UnexpectedInput, UnexpectedToken  # noqa: PLC0415
+
+    if len(text) > TEXT_LENGTH_MAX:
+        raise TextError(0, f"the text has more than {TEXT_LENGTH_MAX:,} characters; shorten it")
+    parser = _parser().parse_interactive(text, start)
+    previous: Branch = None
+    try:
+        for count, token in enumerate(parser.lexer_thread.lex(parser.parser_state)):
+            if count == TOKENS_MAX:
+                raise TextError(token.start_pos, "the rule is too long; divide it into several")
+            parser.feed_token(token)
+            previous = token
+        return parser.feed_eof(previous)
+    except UnexpectedInput as error:
+        at_end = isinstance(error, UnexpectedToken) and error.token.type == "$END"
+        offset = error.pos_in_stream or 0
+        if at_end:
+            offset = previous.end_pos if previous else 0
+        word = "" if at_end else _WORD.findall(text[offset : offset + 100])[0]
+        raise _unexpected(offset, word, previous or "", _acceptable(parser)) from None
+
+
+def _acceptable(parser: Any) -> set[str]:
+    """Returns the terminals that can come next. Lark's own `accepts` copies trees recursively."""
+    table = parser.parser_state.parse_conf.parse_table.states
+    end = parser.parser_state.parse_conf.end_state
+    acceptable = set()
+    for terminal in filter(str.isupper, parser.choices()):
+        states = list(parser.parser_state.state_stack)
+        while step := table[states[-1]].get(terminal):
+            action, rule = step
+            if action.name == "Reduce":
+                del states[len(states) - len(rule.expansion) :]
+                states.append(table[states[-1]][rule.origin.name][1])
+            if action.name == "Shift" or (terminal == "$END" and states[-1] == end):
+                acceptable.add(terminal)
+                break
+    return acceptable
+
+
+def _unexpected(offset: int, word: str, previous: str, expected: AbstractSet[str]) -> TextError:
+    """Returns the error for a word that the grammar does not allow; an empty one is the end."""
+    after_value, before_value = "QMARK" in expected, "NUMBER" in expected
+    if (word == "{" and after_value and previous.isidentifier()) or (word == "." and before_value):
+        return left_out(offset, "protobuf messages", 'write a map, like {"name": 1}')
+    if word == "?" and previous in (".", "[", "{"):
+        return left_out(offset, "optional values", "write has(a.b) ? a.b : 0")
+    if word in ('"', "'") and "STRING" in expected:
+        return TextError(offset, f"this text does not end on its line; close it with {word}")
+    advice = ""
+    if after_value and word in _HABITS:
+        advice = f"write {_HABITS[word]}"
+    elif after_value and previous == "not":
+        advice = "write ! for not"
+    elif word in UNITS_US and previous.isdigit():
+        advice = "write the unit right after its number, like 5m"
+    elif word == "#":
+        advice = "a comment begins with //"
+    elif previous == "." and word:
+        advice = "put a name with other signs than letters, digits and _ between backticks"
+    problem = f"{cite(word)} cannot stand here" if word else "the text ends too early"
+    return TextError(offset, f"{problem}; {advice or f'write {_choices(expected)}'}")
+
+
+def _choices(expected: AbstractSet[str]) -> str:
+    """Returns the terminals in words, with one word for all that begin or continue a value."""
+    words = []
+    if "NUMBER" in expected:
+        words, expected = ["a value"], expected & {"RPAR", "RSQB", "RBRACE"}
+    elif "QMARK" in expected:
+        words, expected = ["an operator"], expected - _OPERATORS - {"LPAR"}
+    words += sorted({_TERMINALS.get(each, f'"{each.strip("_").lower()}"') for each in expected})
+    return " or ".join(filter(None, [", ".join(words[:-1]), words[-1]]))
