@@ -68,7 +68,7 @@ def syntax_tree(text: str, start: str) -> Branch:
 
     if len(text) > TEXT_LENGTH_MAX:
         raise TextError(0, f"the text has more than {TEXT_LENGTH_MAX:,} characters; shorten it")
-    parser = _parser().parse_interactive(text, start)
+    parser: Any = _parser().parse_interactive(text, start)
     previous: Branch = None
     try:
         for count, token in enumerate(parser.lexer_thread.lex(parser.parser_state)):
