@@ -7,7 +7,6 @@ that an operator would type.
 import json
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Any
 import pytest
 
 from tests.integration.bare_client import bare_client
+from tests.integration.commands import answer
 from twinledger.v1 import ledger_service_pb2
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -45,16 +45,12 @@ def run(*command: str | Path, cwd: Path = ROOT, seconds: float = 120) -> str:
     return done.stdout
 
 
-def twinledger(*arguments: str | Path) -> str:
-    return run(sys.executable, "-m", "twinledger.cli", *arguments)
-
-
 @pytest.fixture(scope="module")
 def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]:
     folder = tmp_path_factory.mktemp("bare") / "D"
-    twinledger("devnet", "up", "--nodes", "4", "--dir", folder, "--detach")
+    answer("devnet", "up", "--nodes", "4", "--dir", folder, "--detach")
     try:
-        status = json.loads(twinledger("devnet", "status", "--dir", folder, "--json"))
+        status = answer("devnet", "status", "--dir", folder)
         key = json.loads((folder / "keys" / "utility.admin.key").read_text())
         assert key["name"] == ADMIN
         yield Consortium(
@@ -63,7 +59,7 @@ def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]
             bytes.fromhex(key["private_key"]),
         )
     finally:
-        twinledger("devnet", "down", "--dir", folder)
+        answer("devnet", "down", "--dir", folder)
 
 
 @pytest.fixture(scope="module")

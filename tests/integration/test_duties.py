@@ -2,14 +2,13 @@
 
 import asyncio
 import json
-import subprocess
-import sys
 import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 
 import grpc.aio
 import pytest
+from click.testing import Result
 
 from tests.integration.accounts import (
     Accounts,
@@ -19,6 +18,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
+from tests.integration.commands import run
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
@@ -55,11 +55,6 @@ async def talking_to(layout: Layout, node: NodeEntry, member: str = "") -> Async
         yield ledger
 
 
-def run(*arguments: object) -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-m", "twinledger.cli", *map(str, arguments), "--json"]
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-
-
 def test_leadership_goes_to_the_node_that_its_operator_names(devnet: Devnet) -> None:
     layout, deadline = devnet.layout, time.monotonic() + 90
     leader = asyncio.run(one_leader(layout))
@@ -74,14 +69,14 @@ def test_leadership_goes_to_the_node_that_its_operator_names(devnet: Devnet) -> 
 def transferred(layout: Layout, leader: str, heir: str) -> bool:
     """Transfers leadership to a node, and returns whether it leads."""
     done = transfer(layout, leader, "--to", heir)
-    if done.returncode == 0:
+    if done.exit_code == 0:
         assert json.loads(done.stdout)["leader_id"] == heir
     else:
         assert json.loads(done.stderr)["code"] == "NOT_LEADING"
-    return done.returncode == 0 and asyncio.run(one_leader(layout)) == heir
+    return done.exit_code == 0 and asyncio.run(one_leader(layout)) == heir
 
 
-def transfer(layout: Layout, node: str, *more: str) -> "subprocess.CompletedProcess[str]":
+def transfer(layout: Layout, node: str, *more: str) -> Result:
     asked = ("node", "transfer-leadership", "--devnet", layout.path, "--node", node)
     return run(*asked, *more)
 
@@ -101,7 +96,7 @@ def test_an_impossible_transfer_is_refused(
         leader = asyncio.run(one_leader(layout))
         asked = next(node.name for node in layout.nodes if (node.name == leader) == leads)
         refused = transfer(layout, asked, *to)
-        codes += [json.loads(refused.stderr)["code"]] if refused.returncode else []
+        codes += [json.loads(refused.stderr)["code"]] if refused.exit_code else []
 
 
 def test_another_members_admin_neither_drains_a_node_nor_moves_its_leadership(
@@ -170,7 +165,7 @@ async def roll(devnet: Devnet, layout: Layout) -> None:
             done = await asyncio.to_thread(
                 run, "devnet", "restart", "--rolling", "--dir", layout.path
             )
-        assert done.returncode == 0, done.stderr
+        assert done.exit_code == 0, done.stderr
         assert json.loads(done.stdout)["restarted"] == [node.name for node in layout.nodes]
         assert all(devnet.process(n).pid not in pids for n in layout.nodes)
         height = await same_head(layout)

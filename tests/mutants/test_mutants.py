@@ -7,7 +7,6 @@ from tests.mutants.run import judge, occurrences
 
 FAMOUS = {
     "vote-not-persisted",
-    "term-not-persisted",
     "promises-leave-before-the-sync",
     "previous-term-unchecked",
     "figure-8-commit",

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from tests.lengths import seeds
 from tests.unit.consortium.governed import World
 from tests.unit.execution.chain import signer
 from twinledger.consensus import NodeId
@@ -127,7 +128,7 @@ def change_something(member: Changing, chance: random.Random) -> None:
             member.admit(by, f"admin-{len(member.sets)}")
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(5, 20))
 def test_a_verifier_that_knows_later_keys_needs_only_the_later_endorsements(seed: int):
     chance, member = random.Random(seed), Changing()
     for _ in range(MAX_ENDORSEMENTS):
@@ -141,7 +142,7 @@ def test_a_verifier_that_knows_later_keys_needs_only_the_later_endorsements(seed
             assert len(part) == len(member.chain_since(later))
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(5, 20))
 def test_no_order_of_changes_leaves_a_member_unable_to_certify(seed: int):
     """Each change takes one endorsement at the most: as many as can be given can be made."""
     chance, member = random.Random(seed), Changing()

@@ -9,7 +9,8 @@ import networkx as nx
 import pytest
 from sqlalchemy import event
 
-from tests.postgres import DATABASES, empty_database
+from tests.lengths import only_full
+from tests.postgres import empty_database
 from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, ask, build
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
@@ -19,7 +20,7 @@ from twinledger.mirror.graphs.answers import Cut, Graph, Part, Question, Scope
 from twinledger.mirror.reading.view import View
 
 
-@pytest.fixture(scope="module", params=DATABASES)
+@pytest.fixture(scope="module", params=["sqlite", *only_full(["postgresql"])])
 def plant(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
     with Mirrored(empty_database(request, request.param)) as mirrored:
         build(mirrored)
