@@ -665,7 +665,7 @@ TOTALS_KEY = (
 STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
     rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals"
-    rb"|command-list)/"
+    rb"|command-list|rule|rule-version|acceptance|accepted|fired)/"
 )
 
 

@@ -30,6 +30,7 @@ from twinledger.v1 import (
     governance_pb2,
     model_pb2,
     operation_pb2,
+    rule_pb2,
     telemetry_pb2,
     value_pb2,
 )
@@ -228,6 +229,24 @@ def unrelate(
 def register_model(model: model_pb2.Model) -> Operation:
     """Registers a model for ever, after its parents and the models of its components."""
     return Operation(register_model=model_pb2.RegisterModel(model=model))
+
+
+@checked
+def add_rule(definition: rule_pb2.RuleDefinition, version: int = 1) -> Operation:
+    """Adds a version of a rule for the signer's member. It binds no twin until it is accepted."""
+    return Operation(add_rule=rule_pb2.AddRule(definition=definition, version=version))
+
+
+@checked
+def accept_rule(rule: str, version: int) -> Operation:
+    """Binds the twins of the signer's member by a version of a rule, such as ``acme/service``."""
+    return Operation(accept_rule=rule_pb2.AcceptRule(rule=rule, version=version))
+
+
+@checked
+def disable_rule(rule: str, *, everywhere: bool = False) -> Operation:
+    """Frees the twins of the signer's member from a rule; `everywhere`, those of every member."""
+    return Operation(disable_rule=rule_pb2.DisableRule(rule=rule, everywhere=everywhere))
 
 
 @checked

@@ -10,6 +10,8 @@ from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
+from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules
+from twinledger.execution.rules.rule_pass import RulePass
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, TwinId
@@ -33,7 +35,7 @@ class BlockJudge:
         receipts: Their canonical receipts.
         consumed: The transactions that used up their ids.
         updates: The updates of twins, in the order they happened.
-        refusals: The reasons why transactions had no effect.
+        refusals: The reasons why transactions had no effect, and why rules failed.
         faults: The refusals with EXECUTION_FAULT.
     """
 
@@ -54,10 +56,22 @@ class BlockJudge:
         self._used: set[TransactionId] = set()
         self._identities: dict[IdentityName, IdentityRecord] = {}
         """The authors' records in `draft`. An operation that may end a key empties it."""
+        self._book = RuleBook(agreed)
+        self._rule_pass: RulePass | None = None
+        self._work = 0
+        """The work of the transactions so far, with that of their rules."""
+
+    def has_room_for(self, prepared: Prepared) -> bool:
+        """Returns whether the block's work so far leaves room for a transaction's own work.
+
+        The first always fits, because a transaction with more work than a block is malformed.
+        """
+        return self._work + _work_of(prepared) <= self._agreed.limits.max_block_work
 
     def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
         offer_interpreter_lock()
+        self._work += _work_of(prepared)
         self.receipts.append(self._receipt_of(len(self.receipts), prepared))
 
     def _receipt_of(self, index: int, prepared: Prepared) -> bytes:
@@ -87,20 +101,33 @@ class BlockJudge:
     def _execute(
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
     ) -> bytes:
-        """Applies all operations or none: they work on an overlay that is dropped if one fails."""
+        """Applies all operations and the rules after them, on an overlay that a failure drops."""
         draft = Overlay(self.draft)
         events: list[Event] = []
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events)
+        rules = self._end_rule_pass()
         if error is not None:
             self.note_fault(transaction.id, error)
+            failed = len(events) if rules is None else rules.failed_operation
             author, detail = authors[0].identity, stored_detail(error.detail)
-            self.refusals.append(Refusal(index, error.code.value, len(events), author, detail))
+            self.refusals.append(Refusal(index, error.code.value, failed, author, detail))
             return encode_receipt(transaction.id, Outcome.REJECTED, [])
         self.draft.merge(draft)
         for position, event in enumerate(events):
             if event.version > 0:  # only twins have versions
-                self.updates.append(Update(TwinId(event.subject), event.version, index, position))
-        return encode_receipt(transaction.id, Outcome.COMMITTED, events)
+                twin_id = TwinId(event.subject)
+                self.updates.append(Update(twin_id, event.version, index, position, event.effect))
+        if rules is None:
+            return encode_receipt(transaction.id, Outcome.COMMITTED, events)
+        self.refusals.extend(rules.refusals)
+        return encode_receipt(transaction.id, Outcome.COMMITTED, events, rules.effects)
+
+    def _end_rule_pass(self) -> RulePass | None:
+        """Returns the transaction's pass over the rules, if it had one, and counts its work."""
+        rules, self._rule_pass = self._rule_pass, None
+        if rules is not None:
+            self._work += rules.budget.used
+        return rules
 
     def _apply(
         self,
@@ -110,7 +137,7 @@ class BlockJudge:
         authors: tuple[IdentityRecord, ...],
         events: list[Event],
     ) -> None:
-        """Applies the operations in order, and appends the event of each."""
+        """Applies the operations in order and then the rules, and appends their events."""
         authors_may_differ = False
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
@@ -131,6 +158,17 @@ class BlockJudge:
             authors_may_differ = operation.kind.may_end_keys
             if authors_may_differ:
                 self._identities.clear()
+        self._apply_rules(draft, context, events)
+
+    def _apply_rules(self, draft: Overlay, context: Context, events: list[Event]) -> None:
+        book = self._book
+        if changes_rules(events):
+            # The transaction may yet be rejected, so nothing that it reads may be remembered.
+            book, self._book = RuleBook(self._agreed), RuleBook(self._agreed)
+        changed = changed_twins(book, draft, events)
+        if changed:
+            self._rule_pass = RulePass(self._state, book, self.draft, context, events)
+            self._rule_pass.run(draft, changed)
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> bytes:
         """Records the code alone: a leader can fill a block with tiny transactions that fail."""
@@ -142,3 +180,8 @@ class BlockJudge:
         """Records a refusal for the node's log if this program did not foresee it."""
         if error.code is Code.EXECUTION_FAULT:
             self.faults.append(Fault(transaction_id, error))
+
+
+def _work_of(prepared: Prepared) -> int:
+    """Returns a transaction's own work. A malformed one has none."""
+    return 0 if prepared.transaction is None else prepared.transaction.work

@@ -21,7 +21,6 @@ from twinledger.execution.judge import BlockJudge
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Block, Execution, Parent, StateReader
 from twinledger.execution.trees import update_trees
-from twinledger.execution.work import count_within_work
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
@@ -71,7 +70,9 @@ def step(
     refuse_unknown_protocol(state, height, knows)
     own = OwnState(state)
     judge = BlockJudge(own, height, time_us, chain_id, agreed)
-    for transaction in _fitting(block, prepared, agreed.limits, chain_id):
+    for transaction in _candidates(block, prepared, agreed.limits, chain_id):
+        if not judge.has_room_for(transaction):
+            break
         judge.execute(transaction)
     if block.configuration is not None:
         _record_votes(own, judge, block.configuration, parent, chain_id)
@@ -80,13 +81,12 @@ def step(
     return _seal(parent, block, time_us, judge, tree)
 
 
-def _fitting(
+def _candidates(
     block: Block, prepared: Iterable[Prepared], limits: Limits, chain_id: bytes
 ) -> list[Prepared]:
-    """Returns the transactions that the limits have room for, prepared under these limits."""
+    """Returns the transactions within the limits on size, prepared under these limits."""
     ready = {each.raw: each for each in prepared if each.limits is limits or each.limits == limits}
-    candidates = [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
-    return candidates[: count_within_work([each.transaction for each in candidates], limits)]
+    return [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
 
 
 def _count_one_change(draft: Overlay, state: StateReader) -> None:

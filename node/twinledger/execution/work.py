@@ -5,13 +5,16 @@ limit, an operation costs at most a constant plus an amount for each property th
 kind of operation states these amounts, in microseconds of an ordinary machine (``scripts/bench
 hostile`` measures them). So the agreed ``max_block_work`` bounds the time of every block, even one
 from a hostile leader. The sum is in the registry of operations, because clients need it too.
+
+Only the work of rules depends on the state. It is counted while they run (``execution.rules``), up
+to half of ``max_block_work`` for one transaction, and a block that has used up its work ends. So a
+block takes at most one and a half times that limit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from twinledger.execution.transaction import Transaction
 from twinledger.ledger.limits import Limits
 
 
@@ -22,17 +25,6 @@ def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:
         # An oversized transaction is refused unparsed, and must not keep out those after it.
         size += len(raw) if len(raw) <= limits.max_transaction_bytes else 0
         if count == limits.max_block_transactions or size > limits.max_block_bytes:
-            break
-        count += 1
-    return count
-
-
-def count_within_work(transactions: Iterable[Transaction | None], limits: Limits) -> int:
-    """Returns how many fit a block's work limit. None is a malformed one, which costs nothing."""
-    count = work = 0
-    for transaction in transactions:
-        work += transaction.work if transaction is not None else 0
-        if work > limits.max_block_work:
             break
         count += 1
     return count

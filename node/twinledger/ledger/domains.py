@@ -35,6 +35,7 @@ READ_TOKEN: Final[bytes] = b"twinledger/v1/read-token\0"
 HISTORY: Final[bytes] = b"twinledger/v1/history\0"
 EFFECT: Final[bytes] = b"twinledger/v1/effect\0"
 SAMPLE: Final[bytes] = b"twinledger/v1/sample\0"
+RULE_SEED: Final[bytes] = b"twinledger/v1/rule-seed\0"
 SNAPSHOT: Final[bytes] = b"twinledger/v1/snapshot\0"
 SNAPSHOT_CHUNK: Final[bytes] = b"twinledger/v1/snapshot-chunk\0"
 

@@ -23,7 +23,7 @@ from functools import lru_cache
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.names import MemberName
+from twinledger.ledger.names import MemberName, is_rule_version
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import (
     WHOLE_TWIN,
@@ -149,10 +149,14 @@ def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
 
     Parties may overlap: a member, its identities with one role, and one such identity. Each is
     contained in the one before, so letting the narrowest parties choose first counts the most
-    authors.
+    authors. A rule that acts by itself signs nothing, so it counts for no party.
     """
     free = {party.text for party in sign_off.parties}
-    unassigned = [subjects_of(author.identity, author.role) for author in authors]
+    unassigned = [
+        subjects_of(each.identity, each.role)
+        for each in authors
+        if not is_rule_version(each.identity)
+    ]
     for width in range(_WIDTHS):
         remaining = []
         for subjects in unassigned:

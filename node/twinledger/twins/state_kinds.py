@@ -61,6 +61,7 @@ from twinledger.twins.records import (
     Series,
     TwinRecord,
 )
+from twinledger.twins.rules import records as rules
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
 from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.tree import TwinLeaf
@@ -310,6 +311,21 @@ TABLE = KindTable(
         decode=lambda _, raw: PeriodRecord.decode(raw),
         part=_series_of_totals,
         proves_gaps=True,
+    ),
+    _state_leaf(rules.RULES, Readers.EVERYONE, rules.RuleHead.decode),
+    _state_leaf(rules.VERSIONS, Readers.EVERYONE, rules.RuleVersion.decode),
+    _state_leaf(rules.ACCEPTANCES, Readers.EVERYONE, rules.Acceptance.decode),
+    StateLeafKind(
+        prefix=rules.BINDINGS,
+        readers=Readers.EVERYONE,
+        decode=lambda _, raw: rules.decode_binding(raw),
+        count=lambda state, key, _: rules.count_binding(state, key, 1),
+    ),
+    StateLeafKind(
+        prefix=rules.FIRED,
+        readers=Readers.TWIN_ADMINISTRATORS,
+        decode=lambda _, raw: rules.decode_fired(raw),
+        part=rules.twin_of_fired,
     ),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""

@@ -8,6 +8,9 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``relationship/ID``: the outgoing relationships of a twin;
 * ``telemetry/ID``: the series of a twin;
 * ``relationship/ID/NAME``: those of one name, also without a model, since a twin may get one;
+* ``relationship/ID/NAME/``: the sum of their targets' ids, each read as a big-endian number. While
+  there is only one, this is its target, which rules need to know;
+* ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -68,9 +71,20 @@ def _outgoing_key(source_id: TwinId) -> bytes:
     return f"relationship/{source_id}".encode()
 
 
-def count_named(state: StateDraft, source_id: TwinId, name: str, by: int) -> int:
+def count_named(state: StateDraft, source_id: TwinId, name: str, target_id: str, by: int) -> int:
     """Adds to the count of a twin's relationships of one name, and returns the sum."""
-    return state.count(_named_key(source_id, name), by)
+    key = _named_key(source_id, name)
+    state.count(key + b"/", by * int.from_bytes(target_id.encode(), "big"))
+    return state.count(key, by)
+
+
+def only_target(state: CountedState, source_id: TwinId, name: str) -> TwinId | None:
+    """Returns the target of a twin's relationship of a name; None unless it has exactly one."""
+    key = _named_key(source_id, name)
+    if state.tally(key) != 1:
+        return None
+    total = state.tally(key + b"/")
+    return TwinId(total.to_bytes((total.bit_length() + 7) // 8, "big").decode())
 
 
 def named_count(state: CountedState, source_id: TwinId, name: str) -> int:
@@ -92,7 +106,7 @@ def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
     _, source_id, name, target_id = key.decode().split("/")
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, TwinId(source_id), TwinId(target_id), maker, 1)
-    count_named(state, TwinId(source_id), name, 1)
+    count_named(state, TwinId(source_id), name, target_id, 1)
 
 
 def add_series(state: StateDraft, key: bytes) -> int:

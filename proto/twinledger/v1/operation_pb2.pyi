@@ -13,6 +13,7 @@ import sys
 import twinledger.v1.access_pb2
 import twinledger.v1.governance_pb2
 import twinledger.v1.model_pb2
+import twinledger.v1.rule_pb2
 import twinledger.v1.telemetry_pb2
 import twinledger.v1.value_pb2
 import typing
@@ -111,6 +112,9 @@ class Operation(google.protobuf.message.Message):
     PUT_SIGN_OFF_FIELD_NUMBER: builtins.int
     DELETE_SIGN_OFF_FIELD_NUMBER: builtins.int
     TRANSFER_TWIN_FIELD_NUMBER: builtins.int
+    ADD_RULE_FIELD_NUMBER: builtins.int
+    ACCEPT_RULE_FIELD_NUMBER: builtins.int
+    DISABLE_RULE_FIELD_NUMBER: builtins.int
     @property
     def create_twin(self) -> global___CreateTwin:
         """Creates a twin."""
@@ -211,6 +215,18 @@ class Operation(google.protobuf.message.Message):
     def transfer_twin(self) -> global___TransferTwin:
         """Transfers a twin to another member."""
 
+    @property
+    def add_rule(self) -> twinledger.v1.rule_pb2.AddRule:
+        """Adds a version of a rule that acts by itself."""
+
+    @property
+    def accept_rule(self) -> twinledger.v1.rule_pb2.AcceptRule:
+        """Binds the twins of the author's member by such a rule."""
+
+    @property
+    def disable_rule(self) -> twinledger.v1.rule_pb2.DisableRule:
+        """Frees them from it."""
+
     def __init__(
         self,
         *,
@@ -239,10 +255,13 @@ class Operation(google.protobuf.message.Message):
         put_sign_off: global___PutSignOff | None = ...,
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
+        add_rule: twinledger.v1.rule_pb2.AddRule | None = ...,
+        accept_rule: twinledger.v1.rule_pb2.AcceptRule | None = ...,
+        disable_rule: twinledger.v1.rule_pb2.DisableRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule"] | None: ...
 
 global___Operation = Operation
 

@@ -23,6 +23,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS, read_operation
+from twinledger.v1.rule_pb2 import Expression, RuleDefinition
 
 EVERY_KIND = [
     operations.create_twin(
@@ -92,6 +93,11 @@ EVERY_KIND = [
     operations.admit_identity(
         "utility/deputy", bytes(32), Role.ADMIN, endorsement=KeyEndorsement("admin", bytes(64))
     ),
+    operations.add_rule(
+        RuleDefinition(name="open", model="Valve", require=Expression(read="reported/open")), 2
+    ),
+    operations.accept_rule("utility/open", 2),
+    operations.disable_rule("utility/open", everywhere=True),
     operations.revoke_identity("utility/gw"),
     operations.rotate_key("utility/gw", bytes(32)),
     operations.propose(bytes(32), AdmitMember(b"join file")),

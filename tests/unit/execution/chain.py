@@ -24,7 +24,7 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.receipt import Event, Receipt
+from twinledger.ledger.receipt import Event, Firing, Receipt, firings
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import Signer, TransactionId, sign
@@ -131,11 +131,13 @@ class Judged:
         receipt: The receipt that is hashed.
         outcome: COMMITTED, or the code of the error that refused it.
         failed_operation: Which operation failed, if one did.
+        firings: The rules that fired or failed after it.
     """
 
     receipt: Receipt
     outcome: str
     failed_operation: int | None
+    firings: tuple[Firing, ...] = ()
 
     @property
     def transaction_id(self) -> bytes:
@@ -156,7 +158,14 @@ def judged(execution: Execution) -> list[Judged]:
     results = []
     for index, receipt in enumerate(map(Receipt.decode, execution.receipts)):
         refusal = refusals.get(index)
-        assert not (receipt.committed and refusal)
+        if receipt.committed:
+            own = [each for each in execution.refusals if each.index == index]
+            fired = tuple(firings(receipt.events, own))
+            assert [each.failed_operation for each in own] == [
+                f.position for f in fired if f.failed
+            ]
+            results.append(Judged(receipt, str(receipt.outcome), None, fired))
+            continue
         no_room = index >= len(execution.receipts) - len(execution.left_over)
         outcome = "BLOCK_FULL" if no_room else refusal.code if refusal else str(receipt.outcome)
         results.append(Judged(receipt, outcome, refusal.failed_operation if refusal else None))

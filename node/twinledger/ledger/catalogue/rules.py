@@ -1,7 +1,7 @@
 """Errors about rules that act by themselves. Those about access rules are in ``twins``."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import INVALID, STATE, Entry
+from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
 
 RULES: dict[Code, Entry] = {
     Code.INVALID_RULE: Entry(
@@ -13,6 +13,50 @@ RULES: dict[Code, Entry] = {
         "The change would break a rule that the twin's owner has accepted",
         "Read the rule, and send values that meet it. If the rule is wrong, the twin's owner can"
         " disable it.",
+        STATE,
+    ),
+    Code.UNKNOWN_RULE: Entry(
+        "No rule has this name, or the rule has no such version",
+        "List the rules. A name begins with the member that added the rule: acme/service.",
+        MISSING,
+    ),
+    Code.WRONG_RULE_VERSION: Entry(
+        "The number is not that of the rule's next version",
+        "Look at the rule's latest version, which somebody may just have added, and add the next.",
+        STATE,
+    ),
+    Code.RULE_WITHDRAWN: Entry(
+        "The member that added the rule has disabled it everywhere",
+        "That is final for the versions it had then. The member can add a new version.",
+        STATE,
+    ),
+    Code.RULE_NOT_ACCEPTED: Entry(
+        "Your member has not accepted this rule",
+        "There is nothing to disable for your twins. If the rule is your member's, you can disable"
+        " it everywhere.",
+        STATE,
+    ),
+    Code.TOO_MANY_ACCEPTED: Entry(
+        "Your member has accepted as many rules for this model or twin as it may",
+        "Disable one first; a rule that was disabled everywhere counts until you do. Or join"
+        " several requirements into one with &&.",
+        STATE,
+    ),
+    Code.RULE_TOO_COSTLY: Entry(
+        "The rules of the changed twins would take too much work",
+        "Change fewer twins in one transaction, or keep the lists that rules go through shorter."
+        " The twin's owner can also disable a rule.",
+        STATE,
+    ),
+    Code.RULE_ERROR: Entry(
+        "An expression of a rule has no value for this twin",
+        "The change that caused it stands. Correct the twin's values or the rule, or let the"
+        " rule's member read what the rule needs.",
+        STATE,
+    ),
+    Code.NO_RELATED_TWIN: Entry(
+        "A rule acts on a related twin, but there is none or more than one",
+        "The change that caused it stands. Give the twin exactly one relationship of that name.",
         STATE,
     ),
 }

@@ -13,7 +13,7 @@ from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
-from twinledger.v1 import governance_pb2, operation_pb2, telemetry_pb2
+from twinledger.v1 import governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
@@ -21,6 +21,7 @@ _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 class Verb(Enum):
     """A verb, named by its infinitive; its value is the past tense."""
 
+    ACCEPT = "accepted"
     ADD = "added"
     ADMIT = "admitted"
     ANSWER = "answered"
@@ -28,6 +29,7 @@ class Verb(Enum):
     CHANGE = "changed"
     CREATE = "created"
     DELETE = "deleted"
+    DISABLE = "disabled"
     GIVE = "gave"
     MAKE = "made"
     MOVE = "moved"
@@ -271,6 +273,24 @@ def _expiry(message: Any) -> str:
     return "" if expires_at_us is None else f" until {moment(expires_at_us)}"
 
 
+# Rules that act by themselves.
+
+
+def _add_rule(message: rule_pb2.AddRule) -> Actions:
+    rule = message.definition
+    scope = name(rule.twin_id) if rule.twin_id else f"twins of the model {value(rule.model)}"
+    return [(Verb.ADD, f"version {message.version} of the rule {name(rule.name)} for {scope}")]
+
+
+def _accept_rule(message: rule_pb2.AcceptRule) -> Actions:
+    return [(Verb.ACCEPT, f"version {message.version} of the rule {name(message.rule)}")]
+
+
+def _disable_rule(message: rule_pb2.DisableRule) -> Actions:
+    whose = "every company's" if message.everywhere else "one company's"
+    return [(Verb.DISABLE, f"the rule {name(message.rule)} for {whose} twins")]
+
+
 # Identities, votes and nodes.
 
 
@@ -367,6 +387,9 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "delete_access_rule": _delete_rule,
     "put_sign_off": _put_sign_off,
     "delete_sign_off": _delete_sign_off,
+    "add_rule": _add_rule,
+    "accept_rule": _accept_rule,
+    "disable_rule": _disable_rule,
     "admit_identity": _admit,
     "revoke_identity": lambda message: [(Verb.REVOKE, f"the identity {name(message.identity)}")],
     "rotate_key": lambda message: [(Verb.GIVE, f"{name(message.identity)} a new signing key")],

@@ -103,7 +103,7 @@ class ChainReader:
     def tally(self, key: bytes) -> int:
         """Returns the count at a key of the tallies."""
         record = self._view.get(tally_key(key))
-        return 0 if record is None else decode_height(record)
+        return 0 if record is None else int.from_bytes(record)
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields every key that begins with the prefix, with its value, keys ascending by bytes."""

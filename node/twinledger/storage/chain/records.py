@@ -4,7 +4,7 @@ a                           applied height: u64
 b                           the oldest height whose receipts are kept: u64, nothing for 0
 c height u64                the consortium's leaf after a block that changed it
 h height u64                header: its 185 bytes
-k KEY                       the count of ``twins.tallies`` at KEY: u64, nothing for 0
+k KEY                       the count of ``twins.tallies`` at KEY: unsigned, nothing for 0
 r height u64                receipts: for each one its length u32 and its bytes; last, in the same
                             form, the refusals, which no hash covers
 s KEY                       agreed state: the canonical value at KEY
@@ -136,7 +136,7 @@ def tally_key(key: bytes) -> bytes:
 def tally_changes(tallies: Mapping[bytes, int]) -> Iterator[Change]:
     """Yields the records of tallies."""
     for key, count in tallies.items():
-        yield tally_key(key), encode_height(count) if count else None
+        yield tally_key(key), count.to_bytes((count.bit_length() + 7) // 8) if count else None
 
 
 def updates_prefix(twin_id: str) -> bytes:

@@ -23,6 +23,7 @@ from twinledger.twins.operations import (
     models,
     policy,
     relationships,
+    rules,
     telemetry,
 )
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -79,6 +80,7 @@ def _register_all() -> dict[str, Kind]:
             *nodes.KINDS,
             *evidence.KINDS,
             *models.KINDS,
+            *rules.KINDS,
         ],
     )
 

@@ -58,7 +58,7 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
     if state.get(key) is not None:
         detail = f"{operation.source_id} already has the {_label(operation)}"
         raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)
-    count = count_named(state, source.twin_id, operation.name, 1)
+    count = count_named(state, source.twin_id, operation.name, operation.target_id, 1)
     if target is not None:
         _check_model(state, guard, operation, target, count)
     limit, maker = context.limits.max_relationships, context.first_member
@@ -108,7 +108,7 @@ def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
     state.delete(key)
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, operation.source_id, operation.target_id, maker, -1)
-    count_named(state, source.twin_id, operation.name, -1)
+    count_named(state, source.twin_id, operation.name, operation.target_id, -1)
     return store_update(state, source, context, EventKind.UNRELATED)
 
 

@@ -3,4 +3,7 @@
 Expressions are a subset of CEL, specified in ``docs/formats``, "Rules". Read ``operands`` (values,
 failures and steps), ``operators`` and ``conversions`` (what the functions do), ``functions`` (their
 table), ``expressions`` (the checked tree) and ``evaluating``.
+
+Rules are made of them. Read ``definitions`` (a checked rule), ``records`` (rules in the state),
+``deciding`` (whether one acts) and ``planning`` (its operations). ``execution.rules`` runs them.
 """

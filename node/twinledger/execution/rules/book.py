@@ -1,0 +1,142 @@
+"""Finds the rules that bind a twin, and remembers them for the rest of a block."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName, MemberName, TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import Role
+from twinledger.ledger.state import Overlay
+from twinledger.twins.reading import load_twin
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules import records
+from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
+
+_CAUSES: Final = frozenset(
+    {
+        EventKind.TWIN_CREATED,
+        EventKind.TWIN_UPDATED,
+        EventKind.TWIN_MIGRATED,
+        EventKind.SAMPLES_RECORDED,
+    }
+)
+"""The events after which a twin's rules run: all that can change what a rule reads."""
+_RULE_CHANGES: Final = frozenset({EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED})
+
+
+class ActiveRule:
+    """A version of a rule that is in force.
+
+    Attributes:
+        name: Its name, such as ``acme/service@2``.
+        member: The member that added it.
+        author: The operator of that member as which it reads and writes.
+        definition: Its content.
+        size: The bytes of its record.
+    """
+
+    __slots__ = ("author", "definition", "member", "name", "size")
+
+    def __init__(self, name: str, definition: Definition, size: int) -> None:
+        self.name: Final = name
+        self.member: Final[MemberName] = names.member_of(IdentityName(name))
+        self.author: Final = IdentityRecord(IdentityName(name), b"", Role.OPERATOR)
+        self.definition: Final = definition
+        self.size: Final = size
+
+
+class _Accepted:
+    """The acceptances of one member, as far as they were needed."""
+
+    __slots__ = ("by_model", "has_models", "has_twins")
+
+    def __init__(self, state: Overlay, member: str) -> None:
+        self.has_models: Final = state.tally(records.binding_count_key(member, "model")) > 0
+        self.has_twins: Final = state.tally(records.binding_count_key(member, "twin")) > 0
+        self.by_model: Final[dict[str, list[str]]] = {}
+
+
+class RuleBook:
+    """A cache of the rules in a block's state. It changes no outcome, and no charge of work.
+
+    It is out of date after events for which `changes_rules` is true.
+    """
+
+    __slots__ = ("_accepted", "_agreed", "_none", "_rules")
+
+    def __init__(self, agreed: Consortium) -> None:
+        self._agreed: Final = agreed
+        self._accepted: Final[dict[str, _Accepted]] = {}
+        self._rules: Final[dict[str, ActiveRule | None]] = {}
+        self._none: Final[list[str]] = []
+
+    def accepted_for(self, state: Overlay, twin: TwinRecord) -> list[str]:
+        """Returns the versions that a twin's owner accepted for its model, then for it alone."""
+        accepted = self._accepted.get(twin.owner)
+        if accepted is None:
+            accepted = self._accepted[twin.owner] = _Accepted(state, twin.owner)
+        versions = self._none
+        if accepted.has_models:
+            cached = accepted.by_model.get(twin.model)
+            if cached is None:
+                cached = records.load_binding(state, twin.owner, model_scope(twin.model))
+                accepted.by_model[twin.model] = cached
+            versions = cached
+        if accepted.has_twins:
+            return versions + records.load_binding(state, twin.owner, twin_scope(twin.twin_id))
+        return versions
+
+    def find(self, state: Overlay, name: str) -> ActiveRule | None:
+        """Returns an accepted version; None if it is withdrawn or its member was removed."""
+        if name not in self._rules:
+            self._rules[name] = self._load(state, name)
+        return self._rules[name]
+
+    def _load(self, state: Overlay, name: str) -> ActiveRule | None:
+        rule, version = records.split_version_name(name)
+        if self._agreed.member(names.member_of(IdentityName(name))) is None:
+            return None
+        if version <= records.load_head(state, rule).withdrawn:
+            return None
+        raw = state.get(records.version_key(name))
+        if raw is None:
+            raise LedgerError(Code.DATA_DAMAGED, f"the accepted rule {name} is not in the state")
+        return ActiveRule(name, records.RuleVersion.decode(raw).definition, len(raw))
+
+
+def changes_rules(events: list[Event]) -> bool:
+    """Returns whether these events change which rules bind a twin of some owner and model."""
+    return any(event.kind in _RULE_CHANGES for event in events)
+
+
+class Changed:
+    """An active twin that operations changed, and the versions that its owner accepted for it."""
+
+    __slots__ = ("accepted", "last_operation", "twin")
+
+    def __init__(self, twin: TwinRecord, accepted: list[str], last_operation: int) -> None:
+        self.twin: Final = twin
+        self.accepted: Final = accepted
+        self.last_operation = last_operation
+
+
+def changed_twins(book: RuleBook, state: Overlay, events: list[Event]) -> list[Changed]:
+    """Returns the twins with rules among the subjects of events, in the order of their first."""
+    changed: dict[str, Changed] = {}
+    for position, event in enumerate(events):
+        if event.kind not in _CAUSES:
+            continue
+        earlier = changed.get(event.subject)
+        if earlier is not None:
+            earlier.last_operation = position
+            continue
+        twin = load_twin(state, TwinId(event.subject))
+        accepted = book.accepted_for(state, twin)
+        if accepted and not twin.retired:
+            changed[event.subject] = Changed(twin, accepted, position)
+    return list(changed.values())

@@ -1,0 +1,158 @@
+"""Reads a twin for a rule: with the rule's rights, and with every read counted as work."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from twinledger.execution.rules.book import ActiveRule
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.state import Overlay, decode_leaf, last_of_leaf
+from twinledger.twins import tallies
+from twinledger.twins.access import Access
+from twinledger.twins.access_rules import RELATIONSHIPS, Permission
+from twinledger.twins.operations.guard import rules_work
+from twinledger.twins.policy import NO_POLICY
+from twinledger.twins.reading import load_twin
+from twinledger.twins.records import PROPERTY_FORM, SERIES_FORM, SeriesSpan, TwinRecord, leaf_origin
+from twinledger.twins.rules.deciding import Budget, entry_at, leaf_keys, time_of_cause
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+
+_LOOKUP_WORK: Final = 5
+_RECORD_BYTES_PER_WORK: Final = 8
+"""The bytes of the densest record that are decoded for one unit of work."""
+_RELATED_WORK: Final = 50
+_SERIES: Final = "telemetry/"
+
+
+class Leaf:
+    """A property or series: its key in its twin's tree, and its record."""
+
+    __slots__ = ("key", "raw")
+
+    def __init__(self, key: str, raw: bytes) -> None:
+        self.key: Final = key
+        self.raw: Final = raw
+
+    def encoded_value(self) -> bytes:
+        """Returns the property's value, or the series' latest sample."""
+        form = SERIES_FORM if self.key.startswith(_SERIES) else PROPERTY_FORM
+        return last_of_leaf(form, self.raw)
+
+    def time_us(self) -> int:
+        """Returns the time of the latest sample; of a property, when it was observed or written."""
+        if self.key.startswith(_SERIES):
+            return SeriesSpan.decode(self.raw).latest_us
+        return leaf_origin(self.raw).effective_time_us
+
+
+class Inputs:
+    """One twin in one state, as one rule may read it. The state must not change meanwhile."""
+
+    __slots__ = ("_access", "_budget", "_rule", "_state", "_twin", "_values")
+
+    def __init__(
+        self, state: Overlay, twin: TwinRecord, access: Access, rule: ActiveRule, budget: Budget
+    ) -> None:
+        self._state: Final = state
+        self._twin: Final = twin
+        self._access: Final = access
+        self._rule: Final = rule
+        self._budget: Final = budget
+        self._values: Final[dict[str, object]] = {}
+
+    def at(self, state: Overlay) -> Inputs:
+        """Returns the twin in an earlier state, read with the rights that the rule has now."""
+        return Inputs(state, self._twin, self._access, self._rule, self._budget)
+
+    def read(self, path: str) -> object:
+        """Returns the value at a path, or `MISSING`; raises EvaluationError if it is forbidden."""
+        if path not in self._values:
+            self._values[path] = self._load_value(path)
+        value = self._values[path]
+        if value is _FORBIDDEN:
+            raise EvaluationError(f"{self._rule.member} may not read {path}")
+        return value
+
+    def _load_value(self, path: str) -> object:
+        if not self._may_read(path):
+            return _FORBIDDEN
+        leaf = self._leaf_holding(path)
+        if leaf is None:
+            return MISSING
+        return entry_at(decode_leaf(leaf.encoded_value()), leaf.key, path)
+
+    def records(self, paths: tuple[str, ...]) -> list[bytes]:
+        """Returns the record that holds each path; empty if there is none that it may read."""
+        leaves = [self._readable_leaf(path) for path in paths]
+        return [b"" if leaf is None else leaf.raw for leaf in leaves]
+
+    def time_of_cause(self, paths: tuple[str, ...], before: Inputs, block_time_us: int) -> int:
+        """Returns the time of the cause, from those of these paths that were written since."""
+        times_us = []
+        for path in paths:
+            leaf, earlier = self._readable_leaf(path), before._readable_leaf(path)
+            if leaf is not None and (earlier is None or earlier.raw != leaf.raw):
+                times_us.append(leaf.time_us())
+            elif leaf is None and earlier is not None:
+                times_us.append(block_time_us)  # a deletion leaves no time of its own
+        return time_of_cause(times_us, block_time_us)
+
+    def related(self, name: str) -> str:
+        """Returns the twin that the rule may act on through a relationship.
+
+        Raises:
+            LedgerError: NO_RELATED_TWIN or ACCESS_DENIED.
+        """
+        self._budget.charge(_RELATED_WORK)
+        twin = self._twin
+        target_id = tallies.only_target(self._state, twin.twin_id, name)
+        if target_id is None or not self._may_read(f"{RELATIONSHIPS}/{name}/{target_id}"):
+            detail = f"{twin.twin_id} has not exactly one {name} that the rule may read"
+            raise LedgerError(Code.NO_RELATED_TWIN, detail)
+        # Else an owner could aim another member's rule, and its rights, at any twin.
+        if (
+            self._rule.member != twin.owner
+            and load_twin(self._state, target_id).owner != twin.owner
+        ):
+            detail = f"{target_id} has another owner than {twin.twin_id}"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        return target_id
+
+    def leaf(self, key: str) -> Leaf | None:
+        """Returns the property or series with exactly this key, whoever may read it."""
+        twin_id = self._twin.twin_id
+        if key.startswith(_SERIES):
+            raw = self._state.get(f"telemetry/{twin_id}/{key[len(_SERIES) :]}".encode())
+        else:
+            raw = self._state.get(f"property/{twin_id}/{key}".encode())
+        if raw is None:
+            self._budget.charge(_LOOKUP_WORK)
+            return None
+        self._budget.charge(_LOOKUP_WORK + len(raw) // _RECORD_BYTES_PER_WORK)
+        return Leaf(key, raw)
+
+    def _readable_leaf(self, path: str) -> Leaf | None:
+        if self._may_read(path):
+            return self._leaf_holding(path)
+        self._budget.charge(_LOOKUP_WORK)
+        return None
+
+    def _leaf_holding(self, path: str) -> Leaf | None:
+        leaf = self.leaf(path)
+        if leaf is not None:
+            return leaf
+        for key in leaf_keys(path)[1:]:
+            leaf = self.leaf(key)
+            if leaf is not None:
+                return leaf if self._may_read(key) else None
+        return None
+
+    def _may_read(self, path: str) -> bool:
+        access = self._access
+        if access.policy is NO_POLICY:
+            return self._rule.member == access.owner
+        self._budget.charge(rules_work(path, 1))
+        return access.decide(self._rule.author, Permission.READ, path).allowed
+
+
+_FORBIDDEN: Final = object()

@@ -1,0 +1,156 @@
+"""The operations that add, accept and disable rules. They update no twin, and are public."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import OperationKind
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import StateDraft
+from twinledger.twins.change import encoded_origin
+from twinledger.twins.models import load_model
+from twinledger.twins.rules import records
+from twinledger.twins.rules.definitions import read_definition, rule_name
+from twinledger.twins.rules.records import Acceptance, RuleHead
+from twinledger.v1 import rule_pb2
+
+ACCEPTED_MAX: Final = 16
+"""The rules that a member may accept for one model, and for one twin."""
+_BYTE_WORK: Final = 2
+"""The cost of reading and storing a byte of the densest rule."""
+
+
+def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
+    """Checks nothing: that is too slow to be done for a transaction that nobody may have signed."""
+    return message
+
+
+def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -> Event:
+    """Adds a version of a rule for the first author's member.
+
+    Raises:
+        LedgerError: ACCESS_DENIED, INVALID_RULE, MODEL_NOT_FOUND or WRONG_RULE_VERSION.
+    """
+    member = context.first_member
+    context.require_admin(member)
+    definition = read_definition(operation.definition)
+    load_model(state, operation.definition.model)
+    rule = f"{member}/{definition.name}"
+    head = records.load_head(state, rule)
+    if operation.version != head.latest + 1:
+        detail = f"the next version of {rule} is {head.latest + 1}, not {operation.version}"
+        raise LedgerError(Code.WRONG_RULE_VERSION, detail)
+    name = records.version_name(rule, operation.version)
+    state.put(records.rule_key(rule), RuleHead(operation.version, head.withdrawn).encode())
+    record = records.encode_version(definition, encoded_origin(context, None))
+    state.put(records.version_key(name), record)
+    return Event(EventKind.RULE_ADDED, name, 0)
+
+
+def _add_work(operation: rule_pb2.AddRule, _authors: int) -> int:
+    return _BYTE_WORK * operation.definition.ByteSize()
+
+
+def _read_accept(message: rule_pb2.AcceptRule, _limits: Limits) -> rule_pb2.AcceptRule:
+    rule_name(message.rule)
+    return message
+
+
+def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Context) -> Event:
+    """Binds the twins of the first author's member by one version, in place of any other.
+
+    Raises:
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN or TOO_MANY_ACCEPTED.
+    """
+    member, rule = context.first_member, operation.rule
+    context.require_admin(member)
+    name = records.version_name(rule, operation.version)
+    raw = state.get(records.version_key(name))
+    if raw is None:
+        raise LedgerError(Code.UNKNOWN_RULE, name)
+    if operation.version <= records.load_head(state, rule).withdrawn:
+        raise LedgerError(Code.RULE_WITHDRAWN, name)
+    scope = records.scope_of_version(raw)
+    _end_acceptance(state, rule, member)
+    accepted = records.load_binding(state, member, scope)
+    if len(accepted) >= ACCEPTED_MAX:
+        detail = f"{member} has accepted {ACCEPTED_MAX} for the {scope.replace('/', ' ', 1)}"
+        raise LedgerError(Code.TOO_MANY_ACCEPTED, detail)
+    records.store_binding(state, member, scope, [*accepted, name])
+    record = records.encode_acceptance(operation.version, scope, encoded_origin(context, None))
+    state.put(records.acceptance_key(rule, member), record)
+    return Event(EventKind.RULE_ACCEPTED, name, 0)
+
+
+def _read_disable(message: rule_pb2.DisableRule, _limits: Limits) -> rule_pb2.DisableRule:
+    rule_name(message.rule)
+    return message
+
+
+def disable_rule(state: StateDraft, operation: rule_pb2.DisableRule, context: Context) -> Event:
+    """Frees the twins of the first author's member from a rule, or those of every member.
+
+    Raises:
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN or RULE_NOT_ACCEPTED.
+    """
+    member, rule = context.first_member, operation.rule
+    context.require_admin(member)
+    head = records.load_head(state, rule)
+    if head.latest == 0:
+        raise LedgerError(Code.UNKNOWN_RULE, rule)
+    was_accepted = _end_acceptance(state, rule, member)
+    if operation.everywhere:
+        if not rule.startswith(f"{member}/"):
+            detail = f"only the member that added {rule} may disable it everywhere"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        if head.withdrawn == head.latest:
+            raise LedgerError(Code.RULE_WITHDRAWN, rule)
+        state.put(records.rule_key(rule), RuleHead(head.latest, head.latest).encode())
+    elif not was_accepted:
+        raise LedgerError(Code.RULE_NOT_ACCEPTED, f"{rule} by {member}")
+    return Event(EventKind.RULE_DISABLED, rule, 0)
+
+
+def _end_acceptance(state: StateDraft, rule: str, member: str) -> bool:
+    """Removes a member's acceptance of a rule, and returns whether there was one."""
+    key = records.acceptance_key(rule, member)
+    raw = state.get(key)
+    if raw is None:
+        return False
+    acceptance = Acceptance.decode(raw)
+    name = records.version_name(rule, acceptance.version)
+    others = [
+        each for each in records.load_binding(state, member, acceptance.scope) if each != name
+    ]
+    records.store_binding(state, member, acceptance.scope, others)
+    state.delete(key)
+    return True
+
+
+KINDS: Final = (
+    OperationKind(
+        message=rule_pb2.AddRule,
+        read=_read_add,
+        apply=add_rule,
+        work=400,
+        extra_work=_add_work,
+        may_end_keys=False,
+    ),
+    OperationKind(
+        message=rule_pb2.AcceptRule,
+        read=_read_accept,
+        apply=accept_rule,
+        work=500,
+        may_end_keys=False,
+    ),
+    OperationKind(
+        message=rule_pb2.DisableRule,
+        read=_read_disable,
+        apply=disable_rule,
+        work=400,
+        may_end_keys=False,
+    ),
+)

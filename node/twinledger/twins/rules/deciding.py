@@ -1,0 +1,115 @@
+"""The decisions of rules: whether one holds or fires, and at what time. None needs a state.
+
+Execution and ``twinledger rule try`` both decide with these functions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, TypeAlias
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.rules.evaluating import (
+    MAX_STEPS,
+    MISSING,
+    EvaluationError,
+    Meter,
+    OutOfSteps,
+    evaluate,
+)
+from twinledger.twins.rules.expressions import Node
+
+Read: TypeAlias = Callable[[str], object]
+"""Returns the value at a path of a twin, or `MISSING`."""
+
+
+class Budget:
+    """The work that rules may cause after one transaction, in the unit of ``execution.work``."""
+
+    __slots__ = ("limit", "used")
+
+    def __init__(self, limit: int) -> None:
+        self.limit: Final = limit
+        self.used = 0
+
+    def charge(self, work: int) -> None:
+        """Counts work, or raises RULE_TOO_COSTLY."""
+        self.used += work
+        if self.used > self.limit:
+            detail = f"the rules of one transaction may cause work of {self.limit:,}"
+            raise LedgerError(Code.RULE_TOO_COSTLY, detail)
+
+    def evaluate(self, node: Node, read: Read, now_us: int) -> CanonicalValue:
+        """Returns the value of an expression, and counts each step as work.
+
+        Raises:
+            EvaluationError: it has no value.
+            LedgerError: RULE_TOO_COSTLY.
+        """
+        meter = Meter(MAX_STEPS)
+        try:
+            return evaluate(node, read, now_us, meter)
+        except OutOfSteps:
+            detail = f"an expression may take {MAX_STEPS:,} steps"
+            raise LedgerError(Code.RULE_TOO_COSTLY, detail) from None
+        finally:
+            self.charge(min(meter.used, MAX_STEPS))
+
+
+def leaf_keys(path: str) -> list[str]:
+    """Returns the keys of the leaves that could hold a path: itself, then each map above it."""
+    keys = [path]
+    while path.count("/") > 1:
+        path = path.rpartition("/")[0]
+        keys.append(path)
+    return keys
+
+
+def entry_at(value: object, leaf_key: str, path: str) -> object:
+    """Returns the part of a leaf's value at a path that begins with its key, or `MISSING`."""
+    if len(path) > len(leaf_key):
+        for name in path[len(leaf_key) + 1 :].split("/"):
+            if not isinstance(value, dict) or name not in value:
+                return MISSING
+            value = value[name]
+    return value
+
+
+def is_true(condition: Node, read: Read, now_us: int, budget: Budget) -> bool:
+    """Returns whether a condition is true. It is not if something that it needs is missing.
+
+    Raises:
+        EvaluationError: it fails for another reason, or its value is no bool.
+        LedgerError: RULE_TOO_COSTLY.
+    """
+    try:
+        value: object = budget.evaluate(condition, read, now_us)
+    except EvaluationError as error:
+        if error.missing:
+            return False
+        raise
+    if value is True or value is False:
+        return value is True
+    raise EvaluationError("the condition is neither true nor false")
+
+
+def holds(condition: Node, read: Read, now_us: int, budget: Budget) -> bool:
+    """Returns whether a condition is true; False if it fails. Raises only RULE_TOO_COSTLY.
+
+    It decides a `require`, and whether the condition of a `when` was true before.
+    """
+    try:
+        return is_true(condition, read, now_us, budget)
+    except EvaluationError:
+        return False
+
+
+def time_of_cause(changed_at_us: Iterable[int], block_time_us: int) -> int:
+    """Returns the time of a firing's cause, given the own times of the inputs that changed."""
+    return min(max(changed_at_us, default=block_time_us), block_time_us)
+
+
+def dead_time_is_over(dead_time_us: int, last_cause_us: int | None, cause_us: int) -> bool:
+    """Returns whether a rule may fire again. `last_cause_us` is None if it never fired."""
+    return dead_time_us == 0 or last_cause_us is None or cause_us - last_cause_us >= dead_time_us

@@ -1,0 +1,194 @@
+"""Rules in the agreed state. Everybody may read these records, except the last.
+
+rule/MEMBER/NAME                    how many versions a rule has, and how many are withdrawn
+rule-version/MEMBER/NAME@N          one version, which never changes
+acceptance/MEMBER/NAME/ACCEPTOR     the version that a member accepted
+accepted/ACCEPTOR/SCOPE             the same by scope, which is how execution looks for rules
+fired/ID/MEMBER/NAME                the time from which a rule's dead time runs for a twin
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.ledger import names
+from twinledger.ledger.canonical import MapForm, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateDraft, StateView, decode_leaf, split_leaf, take_out_of_leaf
+from twinledger.twins.records import Origin
+from twinledger.twins.rules.definitions import Definition, definition_from_canonical
+
+RULES: Final[bytes] = b"rule/"
+VERSIONS: Final[bytes] = b"rule-version/"
+ACCEPTANCES: Final[bytes] = b"acceptance/"
+BINDINGS: Final[bytes] = b"accepted/"
+FIRED: Final[bytes] = b"fired/"
+
+_HEAD: Final = MapForm(latest=int, withdrawn=int)
+_VERSION: Final = MapForm(origin=dict, scope=str, tree=dict)
+"""The scope stands before the rest of the definition, so that it is read without decoding that."""
+_ACCEPTANCE: Final = MapForm(origin=dict, scope=str, version=int)
+_FIRED: Final = MapForm(salt=bytes, time_us=int)
+
+
+@dataclass(frozen=True, slots=True)
+class RuleHead:
+    """A rule's own record.
+
+    Attributes:
+        latest: The number of its newest version; 0 if there is no such rule.
+        withdrawn: The versions up to this one were disabled everywhere; 0 if none was.
+    """
+
+    latest: int
+    withdrawn: int
+
+    def encode(self) -> bytes:
+        """Returns the canonical leaf."""
+        return _HEAD.encode(self.latest, self.withdrawn)
+
+    @staticmethod
+    def decode(raw: bytes) -> RuleHead:
+        """Reads the record in the state, or raises DATA_DAMAGED."""
+        latest, withdrawn = split_leaf(_HEAD, raw)
+        return RuleHead(latest, withdrawn)
+
+
+@dataclass(frozen=True, slots=True)
+class RuleVersion:
+    """One version of a rule, and the transaction that added it."""
+
+    definition: Definition
+    origin: Origin
+
+    @staticmethod
+    def decode(raw: bytes) -> RuleVersion:
+        """Reads the record in the state, or raises DATA_DAMAGED."""
+        origin, scope, tree = split_leaf(_VERSION, raw)
+        return RuleVersion(definition_from_canonical(scope, tree), Origin.read(origin))
+
+
+@dataclass(frozen=True, slots=True)
+class Acceptance:
+    """The version of a rule that a member accepted, its scope, and the transaction that did it."""
+
+    version: int
+    scope: str
+    origin: Origin
+
+    @staticmethod
+    def decode(raw: bytes) -> Acceptance:
+        """Reads the record in the state, or raises DATA_DAMAGED."""
+        origin, scope, version = split_leaf(_ACCEPTANCE, raw)
+        return Acceptance(version, scope, Origin.read(origin))
+
+
+def version_name(rule: str, version: int) -> str:
+    """Returns the name of a version, such as ``acme/service@2``."""
+    return f"{rule}@{version}"
+
+
+def split_version_name(name: str) -> tuple[str, int]:
+    """Returns the rule and the number in a well-formed name of a version."""
+    rule, _, number = name.partition("@")
+    return rule, int(number)
+
+
+def rule_key(rule: str) -> bytes:
+    """Returns the state key of a `RuleHead`."""
+    return RULES + rule.encode()
+
+
+def version_key(name: str) -> bytes:
+    """Returns the state key of a `RuleVersion`, given a name like ``acme/service@2``."""
+    return VERSIONS + name.encode()
+
+
+def acceptance_key(rule: str, member: str) -> bytes:
+    """Returns the state key of an `Acceptance`."""
+    return ACCEPTANCES + f"{rule}/{member}".encode()
+
+
+def binding_key(member: str, scope: str) -> bytes:
+    """Returns the state key of the list of versions that a member accepted for a scope."""
+    return BINDINGS + f"{member}/{scope}".encode()
+
+
+def fired_key(twin_id: str, rule: str) -> bytes:
+    """Returns the state key of a rule's last firing for a twin. All its versions share it."""
+    return FIRED + f"{twin_id}/{rule}".encode()
+
+
+def load_head(state: StateView, rule: str) -> RuleHead:
+    """Returns a rule's own record; one without versions if there is no such rule."""
+    raw = state.get(rule_key(rule))
+    return RuleHead(0, 0) if raw is None else RuleHead.decode(raw)
+
+
+def encode_version(definition: Definition, origin: bytes) -> bytes:
+    """Returns the record of a version. `origin` is encoded."""
+    return _VERSION.join(origin, encode(definition.scope), encode(definition.to_canonical()))
+
+
+def scope_of_version(raw: bytes) -> str:
+    """Returns the scope in the record of a version, or raises DATA_DAMAGED."""
+    scope: str = take_out_of_leaf(_VERSION, raw, 1)[0]
+    return scope
+
+
+def encode_acceptance(version: int, scope: str, origin: bytes) -> bytes:
+    """Returns the record of an acceptance. `origin` is encoded."""
+    return _ACCEPTANCE.join(origin, encode(scope), encode(version))
+
+
+def decode_binding(raw: bytes) -> list[str]:
+    """Returns the names of the accepted versions in a record, or raises DATA_DAMAGED."""
+    versions = decode_leaf(raw)
+    if not isinstance(versions, list) or any(type(each) is not str for each in versions):
+        raise LedgerError(Code.DATA_DAMAGED, "the record of accepted rules")
+    return [str(each) for each in versions]
+
+
+def load_binding(state: StateView, member: str, scope: str) -> list[str]:
+    """Returns the versions that a member accepted for a scope, ascending by their rules' names."""
+    raw = state.get(binding_key(member, scope))
+    return [] if raw is None else decode_binding(raw)
+
+
+def store_binding(state: StateDraft, member: str, scope: str, versions: list[str]) -> None:
+    """Stores the versions that a member accepted for a scope. An empty list has no leaf."""
+    key = binding_key(member, scope)
+    count_binding(state, key, (1 if versions else 0) - (0 if state.get(key) is None else 1))
+    if versions:
+        state.put(key, encode([*sorted(versions, key=split_version_name)]))
+    else:
+        state.delete(key)
+
+
+def count_binding(state: StateDraft, key: bytes, by: int) -> None:
+    """Counts a list of accepted versions, given its state key, under `binding_count_key`."""
+    _, member, sort, _ = key.decode().split("/", 3)
+    state.count(binding_count_key(member, sort), by)
+
+
+def binding_count_key(member: str, sort: str) -> bytes:
+    """Returns the tally of the models or the twins (`sort`) for which a member accepted rules."""
+    return binding_key(member, sort)
+
+
+def encode_fired(time_us: int, salt: bytes) -> bytes:
+    """Returns the record of a last firing."""
+    return _FIRED.encode(salt, time_us)
+
+
+def decode_fired(raw: bytes) -> int:
+    """Returns the time of the cause of a last firing, or raises DATA_DAMAGED."""
+    time_us: int = split_leaf(_FIRED, raw)[1]
+    return time_us
+
+
+def twin_of_fired(text: str) -> tuple[TwinId, str]:
+    """Returns the twin, and the path of the whole twin, for a key of `FIRED` without the prefix."""
+    return names.twin_id(text.partition("/")[0]), ""
