@@ -193,7 +193,7 @@ class RulePass:
         stored = _encoded_value(inputs, path)
         if value is not MISSING:
             charge_for_value(value, self._context.limits.max_value_depth, self.budget)
-        if stored == (b"" if value is MISSING else encode(value)):  # type: ignore[arg-type]
+        if stored == (b"" if value is MISSING else encode(value)):
             return
         firing = self._new_firing(bound, rule, inputs)
         firing.operations.append(plan_derive(rule.definition, value, firing.cause))
