@@ -97,7 +97,7 @@ def text(raw):
 
 
 def encoded(value):
-    """Encodes the values that a history is made of: lists, strings, ints, bytes, timestamps."""
+    """Encodes the values of histories and receipts: lists, strings, ints, bytes, timestamps."""
     if isinstance(value, list):
         return b"\x08" + struct.pack(">I", len(value)) + b"".join(map(encoded, value))
     if isinstance(value, tuple):
@@ -134,6 +134,7 @@ CLAIMS = {
         "leaves": [LEAF],
         "updates": [UPDATE],
         "transactions": [{"body": bytes, "signatures": [bytes]}],
+        "effects": [bytes],
     },
     "silence": {"id": str, "first": TWIN, "last": TWIN},
     "transaction": {"block": BLOCK, **OUTCOME},
@@ -153,7 +154,9 @@ CLAIMS = {
             }
         ],
     },
-    "transactions": {"blocks": [{"block": BLOCK, "transactions": [OUTCOME]}]},
+    "transactions": {
+        "blocks": [{"block": BLOCK, "transactions": [{**OUTCOME, "effects": [bytes]}]}]
+    },
 }
 CHANGE = {
     "header": bytes,
@@ -687,6 +690,28 @@ def read_receipt(raw):
     return transaction_id, outcome
 
 
+@reading("PROOF_TRANSACTION")
+def effect_ids(leaf):
+    """Returns the ids of the effects of rules in a receipt's leaf."""
+    return [event[3] for event in read_value(leaf)[0][3] if len(event) == 4]
+
+
+@reading("PROOF_TRANSACTION")
+def leaf_of(receipt):
+    """Returns the leaf of a whole receipt, which must hold exactly the effects of its events."""
+    fields, end = read_value(receipt)
+    leaf, effects = encoded(fields[:4]), fields[4] if len(fields) == 5 else []
+    need(end == len(receipt) and len(fields) == 4 + bool(effects), "PROOF_TRANSACTION")
+    need([domain("effect", each) for each in effects] == effect_ids(leaf), "PROOF_TRANSACTION")
+    return leaf
+
+
+def check_effects(effects, ids, name):
+    """Checks that disclosed effects have some of these ids, in order."""
+    remaining = iter(ids)
+    need(all(domain("effect", each) in remaining for each in effects), name)
+
+
 def checked_twin(twin_id, proof, head):
     header = check_inclusion(head, proof["block"])
     value_hash = domain("state-value", proof["record"])
@@ -748,6 +773,7 @@ def check_history(claim, head):
     need(ids == [each for each in expected if each in set(ids)], name)
     for each in claim["transactions"]:
         check_signatures(each["body"], each["signatures"], name)
+    check_effects(claim["effects"], [update["transaction"] for update in claim["updates"]], name)
 
 
 def check_transaction(claim, head):
@@ -787,10 +813,8 @@ def root_over(leaves):
 
 def check_block(claim, head):
     header = check_inclusion(head, claim["block"])
-    for part in ("transactions", "receipts"):
-        need(root_over(claim[part]) == header[part], "PROOF_TRANSACTION")
-    for receipt in claim["receipts"]:
-        read_receipt(receipt)
+    need(root_over(claim["transactions"]) == header["transactions"], "PROOF_TRANSACTION")
+    need(root_over(map(leaf_of, claim["receipts"])) == header["receipts"], "PROOF_TRANSACTION")
 
 
 def check_values(claim, head):
@@ -858,6 +882,7 @@ def check_transactions(claim, head):
     for header, each in zip(headers, claim["blocks"]):
         for outcome in each["transactions"]:
             check_outcome(outcome, header)
+            check_effects(outcome["effects"], effect_ids(outcome["receipt"]), name)
         # They must be ordered from left to right in the tree: by the turns from the root down.
         levels = [len(outcome["receipt_path"]) // 32 for outcome in each["transactions"]]
         sides = [outcome["sides"] for outcome in each["transactions"]]

@@ -308,6 +308,15 @@ def answer_command(
 
 
 @checked
+def raise_event(twin_id: str, name: str, value: Value = None) -> Operation:
+    """Adds an event to a twin's history, where watches see it. It changes nothing else."""
+    event = operation_pb2.RaiseEvent(twin_id=twin_id, name=name)
+    if value is not None:
+        event.value.CopyFrom(_value(value, "value"))
+    return Operation(raise_event=event)
+
+
+@checked
 def rule(
     subject: str,
     permissions: Iterable[Permission],

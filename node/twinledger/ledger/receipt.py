@@ -94,6 +94,11 @@ class Event:
     version: int
     effect: bytes = b""
 
+    def __str__(self) -> str:
+        if self.kind in RULE_KINDS:
+            return f"{self.kind} {self.subject.replace(' ', ' on ', 1)}"
+        return f"{self.kind} {self.subject}, version {self.version}"
+
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
@@ -283,6 +288,14 @@ def stored_detail(text: str) -> str:
     """Returns a text as a refusal holds it: in ASCII, on which all versions of Python agree."""
     beginning = text[: DETAIL_LENGTH_MAX + 1]
     return printable(beginning.encode("ascii", "backslashreplace").decode(), DETAIL_LENGTH_MAX)
+
+
+def refusals_by_index(refusals: Iterable[Refusal]) -> dict[int, list[Refusal]]:
+    """Returns a block's refusals by the positions of their transactions."""
+    grouped: dict[int, list[Refusal]] = {}
+    for each in refusals:
+        grouped.setdefault(each.index, []).append(each)
+    return grouped
 
 
 def encode_refusals(refusals: Iterable[Refusal]) -> bytes:

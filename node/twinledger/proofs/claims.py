@@ -49,7 +49,7 @@ class HistoryItem:
     """One update in a twin's history. Its version is its position in the list, counted from 1.
 
     Attributes:
-        transaction: The id of the transaction.
+        transaction: The id of the transaction, or of the effect if a rule made the update.
         operation: The index of the operation in that transaction, from 0.
         height: The block's height.
         time: The block's time.
@@ -129,6 +129,7 @@ class HistoryClaim:
         updates: Every update in order, beginning with version 1.
         transactions: The updates' transactions, each once, in order of first use. Pruned ones are
             missing.
+        effects: The canonical effects of the updates that rules made, in order; likewise.
     """
 
     kind: ClassVar[str] = "history"
@@ -137,6 +138,7 @@ class HistoryClaim:
     leaves: tuple[DisclosedLeaf, ...]
     updates: tuple[HistoryItem, ...]
     transactions: tuple[DisclosedTransaction, ...]
+    effects: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +159,7 @@ class TransactionClaim:
         block: The block.
         transaction: The serialized SignedTransaction, exactly as in the block.
         transaction_path: Its inclusion path under the transactions root.
-        receipt: The canonical receipt.
+        receipt: The receipt's leaf, which has only the ids of the effects of rules.
         receipt_path: Its inclusion path under the receipts root.
         sides: For both paths: bit i is 1 if hash i, counted from the leaf, is on the left.
     """
@@ -178,7 +180,7 @@ class BlockClaim:
     Attributes:
         block: The block.
         transactions: The leaves of its transactions root, in order.
-        receipts: The leaves of its receipts root, in order.
+        receipts: Their receipts, in order, each with all its effects.
     """
 
     kind: ClassVar[str] = "block"
@@ -234,13 +236,17 @@ class PartsClaim:
 
 @dataclass(frozen=True, slots=True)
 class OutcomeProof:
-    """A transaction and its receipt in their block's trees; fields as in TransactionClaim."""
+    """A transaction and its receipt in their block's trees; fields as in TransactionClaim.
+
+    `effects` are those of the receipt's canonical effects that are disclosed, in order.
+    """
 
     transaction: bytes
     transaction_path: bytes
     receipt: bytes
     receipt_path: bytes
     sides: int
+    effects: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,8 @@
 A proof discloses more than its subject: the whole transaction around an update, or the key next to
 an absent one. So some things that a caller may read are not proven to it. Nothing that it may not
 read is ever proven to it. The hashes of a neighbour are disclosed only for the empty periods of a
-series, without which no range of totals could be proven (decision 0036).
+series, without which no range of totals could be proven (decision 0036). And a receipt names the
+twins that rules changed after its transaction, with their versions, even if they are hidden.
 
 A node asks before it builds a claim, and a mirror before it passes on a proof from its node.
 """
@@ -42,7 +43,7 @@ class ProofVisibility:
 
     visibility: Visibility[StateView]
     updates_in: Callable[[int], Iterable[pb.TwinUpdate]]
-    _blocks: dict[int, dict[int, bool]] = field(default_factory=dict)
+    _blocks: dict[int, dict[int | bytes, bool]] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
         """Raises TWIN_NOT_FOUND for a hidden twin and a missing one alike."""
@@ -96,19 +97,31 @@ class ProofVisibility:
     def shows_transaction(self, height: int, index: int) -> bool:
         """Returns whether the caller may read all of a transaction of twins, as it was signed.
 
+        The effects of rules do not count: the receipt's leaf has only their twins and ids.
+
         Raises:
             LedgerError: PRUNED when its body is not kept any more.
         """
+        return self._shows(height, index)
+
+    def shows_effect(self, height: int, effect_id: bytes) -> bool:
+        """Returns whether the caller may read all of an effect. Having caused it is not enough."""
+        return self._shows(height, effect_id)
+
+    def _shows(self, height: int, key: int | bytes) -> bool:
         if self.visibility.whole:
             return True
         if height not in self._blocks:
             self._blocks[height] = self._judge_block(height)
-        return self._blocks[height].get(index, False)
+        return self._blocks[height].get(key, False)
 
-    def _judge_block(self, height: int) -> dict[int, bool]:
-        """Returns, for each transaction that updated twins, whether the caller may see it."""
-        judged: dict[int, bool] = {}
+    def _judge_block(self, height: int) -> dict[int | bytes, bool]:
+        """Returns whether the caller may see each transaction, by index, and each effect, by id."""
+        judged: dict[int | bytes, bool] = {}
         for update in self.updates_in(height):
+            if update.effect_id:
+                judged[update.effect_id] = self._sees(update)
+                continue
             index = update.origin.cursor.index
             own = self.visibility.reader.identity in update.origin.authors
             seen = own or self._sees(update)

@@ -38,12 +38,13 @@ _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 
 
 class Update(NamedTuple):
-    """A committed operation on the twin, the version that it made, and its origin."""
+    """A committed operation on the twin, the version it made, its origin, and any effect's id."""
 
     version: int
     operation: Operation
     operation_index: int
     origin: Origin
+    effect_id: bytes = b""
 
 
 class Rebuilt(NamedTuple):
@@ -194,6 +195,7 @@ def _context(update: Update) -> Context:
         transaction_index=origin.index,
         operation_index=update.operation_index,
         replayed=True,
+        effect_id=update.effect_id,
     )
 
 

@@ -31,12 +31,13 @@ def updates_of(
             continue
         receipt = Receipt.decode(receipt_bytes)
         if receipt.committed:
-            yield from _read_transaction(raw, receipt, header, index)
+            yield from transaction_updates(raw, receipt, header, index)
 
 
-def _read_transaction(
+def transaction_updates(
     raw: bytes, receipt: Receipt, header: BlockHeader, index: int
 ) -> Iterator[pb.TwinUpdate]:
+    """Yields the updates of a committed transaction, and of the effects that its receipt holds."""
     body = transaction_pb2.SignedTransaction.FromString(raw).body
     authors = [a.identity for a in transaction_pb2.TransactionBody.FromString(body).authors]
     origin = pb.Origin(
@@ -53,6 +54,7 @@ def _read_transaction(
                 operation=operation,
                 operation_index=number,
                 origin=origin,
+                effect_id=event.effect,
             )
             update.origin.authors.extend(by)
             observed_at_us = registry.observed_at_us(operation)

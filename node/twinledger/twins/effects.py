@@ -126,8 +126,8 @@ def applied_operations(
 ) -> Iterator[Applied]:
     """Yields a receipt's events with their operations and authors.
 
-    It leaves out RULE_FIRED and RULE_FAILED, which have no operation. If the receipt is a leaf,
-    as in the proof of a transaction, it leaves out the events of effects too.
+    It leaves out RULE_FIRED and RULE_FAILED, which have no operation. It also leaves out the events
+    of effects that the receipt does not hold: a proof has only those that its reader may see.
 
     Args:
         receipt: A transaction's receipt.
@@ -137,12 +137,12 @@ def applied_operations(
     Raises:
         LedgerError: MALFORMED.
     """
-    effects = iter(receipt.effects)
+    effects = {effect_id(raw): raw for raw in receipt.effects}
     for index, event in enumerate(receipt.events):
         if (index < len(signed)) == (bool(event.effect) or event.kind in RULE_KINDS):
             raise LedgerError(Code.MALFORMED, "a receipt does not match its transaction")
         if index < len(signed):
             yield Applied(index, event, signed[index], authors, None)
-        elif event.effect and receipt.effects:
-            effect = Effect.decode(next(effects))
+        elif event.effect in effects:
+            effect = Effect.decode(effects[event.effect])
             yield Applied(index, event, effect.operation(), (effect.rule,), effect)

@@ -90,11 +90,13 @@ class Block(google.protobuf.message.Message):
 
     @property
     def receipts(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """Canonical receipts, one for each transaction; the leaves of the header's receipts root."""
+        """Canonical receipts, one for each transaction; without the effects of rules, which they hold,
+        they are the leaves of the header's receipts root.
+        """
 
     @property
     def refusals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Refusal]:
-        """Why transactions had no effect, as this node determined. No hash covers this."""
+        """Why transactions had no effect or rules failed, as this node determined. No hash covers this."""
 
     def __init__(
         self,
@@ -111,7 +113,7 @@ global___Block = Block
 
 @typing.final
 class Refusal(google.protobuf.message.Message):
-    """Why a transaction of a block had no effect."""
+    """Why a transaction of a block had no effect, or why a rule failed after a committed one."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -123,7 +125,7 @@ class Refusal(google.protobuf.message.Message):
     code: builtins.str
     """The code of the error; see docs/errors."""
     failed_operation: builtins.int
-    """Which operation failed, from 0. Absent when none did."""
+    """Which operation failed, from 0. Absent when none did. For a rule, the position of its RULE_FAILED."""
     def __init__(
         self,
         *,
@@ -174,7 +176,7 @@ class Receipt(google.protobuf.message.Message):
     """
     @property
     def events(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ReceiptEvent]:
-        """Its effects, one for each operation."""
+        """One for each operation; then, for each firing of a rule, its own and one for each of its effects."""
 
     def __init__(
         self,
@@ -197,28 +199,38 @@ global___Receipt = Receipt
 
 @typing.final
 class ReceiptEvent(google.protobuf.message.Message):
-    """One effect of a transaction."""
+    """One thing that a transaction did."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     KIND_FIELD_NUMBER: builtins.int
     SUBJECT_FIELD_NUMBER: builtins.int
     VERSION_FIELD_NUMBER: builtins.int
+    EFFECT_FIELD_NUMBER: builtins.int
+    CODE_FIELD_NUMBER: builtins.int
+    DETAIL_FIELD_NUMBER: builtins.int
     kind: builtins.str
-    """TWIN_CREATED, TWIN_UPDATED, RELATED, UNRELATED, TWIN_RETIRED, IDENTITY_ADMITTED or
-    IDENTITY_REVOKED.
-    """
+    """Such as TWIN_CREATED, RELATED or RULE_FIRED; docs/formats, "Receipt", lists them."""
     subject: builtins.str
     """The twin or the identity it happened to."""
     version: builtins.int
     """The twin's version after it; 0 for an identity."""
+    effect: builtins.bytes
+    """The id of the effect, 32 bytes, if a rule generated the operation; else empty."""
+    code: builtins.str
+    """For RULE_FAILED, the code of the error; unproven."""
+    detail: builtins.str
+    """The particulars of that error; unproven. Sent only to those who may read everything."""
     def __init__(
         self,
         *,
         kind: builtins.str = ...,
         subject: builtins.str = ...,
         version: builtins.int = ...,
+        effect: builtins.bytes = ...,
+        code: builtins.str = ...,
+        detail: builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["kind", b"kind", "subject", b"subject", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["code", b"code", "detail", b"detail", "effect", b"effect", "kind", b"kind", "subject", b"subject", "version", b"version"]) -> None: ...
 
 global___ReceiptEvent = ReceiptEvent

@@ -395,6 +395,7 @@ class TwinUpdate(google.protobuf.message.Message):
     OPERATION_FIELD_NUMBER: builtins.int
     OPERATION_INDEX_FIELD_NUMBER: builtins.int
     ORIGIN_FIELD_NUMBER: builtins.int
+    EFFECT_ID_FIELD_NUMBER: builtins.int
     WITHHELD_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
@@ -402,11 +403,15 @@ class TwinUpdate(google.protobuf.message.Message):
     """The twin's version after the update."""
     operation_index: builtins.int
     """Which operation of its transaction it was, from 0."""
+    effect_id: builtins.bytes
+    """The id of the effect if a rule made the update; the origin then has the rule's version as its
+    only author, and the id of the causing transaction. Empty otherwise, and when withheld.
+    """
     withheld: builtins.bool
     """True when the caller may not read all of the operation, so it differs from the signed one."""
     @property
     def operation(self) -> twinledger.v1.operation_pb2.Operation:
-        """The operation, as it was signed; absent when the caller may not read anything of it."""
+        """The operation, as signed or as a rule generated it; absent when the caller may not read anything of it."""
 
     @property
     def origin(self) -> global___Origin:
@@ -420,10 +425,11 @@ class TwinUpdate(google.protobuf.message.Message):
         operation: twinledger.v1.operation_pb2.Operation | None = ...,
         operation_index: builtins.int = ...,
         origin: global___Origin | None = ...,
+        effect_id: builtins.bytes = ...,
         withheld: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["operation", b"operation", "origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["effect_id", b"effect_id", "operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]) -> None: ...
 
 global___TwinUpdate = TwinUpdate
 

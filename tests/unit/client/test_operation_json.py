@@ -68,6 +68,8 @@ EVERY_KIND = [
     operations.answer_command("pump-7", "reboot", 2),
     operations.answer_command("pump-7", "motor/start", 3, [1]),
     operations.answer_command("pump-7", "motor/start", 3, error="jammed"),
+    operations.raise_event("pump-7", "overheated"),
+    operations.raise_event("pump-7", "motor/stalled", {"rpm": 0.0}),
     operations.put_rule(
         "pump-7",
         operations.rule(

@@ -73,7 +73,7 @@ class Location(NamedTuple):
     height: int
     transaction_index: int
     operation_index: int
-    transaction_id: bytes
+    history_id: bytes
 
 
 class KeepingState(MemoryState):

@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
-from twinledger.cli.shell.rendering import print_differences
+from twinledger.cli.shell.rendering import event_lines, print_differences
 from twinledger.client import Simulation
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
@@ -27,9 +27,8 @@ def print_simulation(simulation: Simulation, warnings: Sequence[str], *, as_json
     if as_json:
         print_json(to_json(simulation) | warnings_json(warnings))
         return
-    for event in simulation.receipt.events:
-        version = f", version {event.version}" if event.version else ""
-        click.echo(f"would be {event.kind} {printable(event.subject)}{version}")
+    for line in event_lines(simulation.receipt):
+        click.echo(f"would be {line.strip().removesuffix(', version 0')}")
     for twin_id, differences in simulation.differences.items():
         if differences:
             click.echo(f"\n{printable(twin_id)}")

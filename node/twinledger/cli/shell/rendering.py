@@ -7,7 +7,13 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, print_table
-from twinledger.client import Difference, DifferenceKind, Operation, PropertyValue
+from twinledger.client import (
+    Difference,
+    DifferenceKind,
+    Operation,
+    PropertyValue,
+    TransactionReceipt,
+)
 from twinledger.ledger import json_form
 from twinledger.ledger.untrusted import printable, shortened
 from twinledger.proofs.wording.operations import describe
@@ -26,6 +32,16 @@ _STILL_STORED: Final = (
 def outcome_text(outcome: str, code: str | None) -> str:
     """Returns a transaction's outcome, followed by the error code if it was rejected."""
     return f"{outcome} ({code})" if code else outcome
+
+
+def event_lines(receipt: TransactionReceipt) -> list[str]:
+    """Returns a line for each event; the effects of a rule are indented below its firing."""
+    lines = [printable(f"  {each}" if each.effect else str(each)) for each in receipt.events]
+    for firing in receipt.firings:
+        if firing.code:
+            reason = f"{firing.code}: {firing.detail}" if firing.detail else firing.code
+            lines[firing.position] += f" ({reason})"
+    return lines
 
 
 def value_text(value: PropertyValue, *, full: bool) -> str:

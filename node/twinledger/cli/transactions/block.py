@@ -1,6 +1,6 @@
 """`twinledger block`: read blocks."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import click
@@ -14,6 +14,8 @@ from twinledger.client import Block, Ledger, Operation
 from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json
+from twinledger.ledger.untrusted import printable
+from twinledger.twins.effects import Effect
 
 _HEAD = "head"
 
@@ -63,7 +65,7 @@ def get(height: str, full: bool, as_json: bool, connection: Connection) -> None:
     )
     if transactions:
         click.echo()
-        rows = [_row(transaction, full) for transaction in transactions]
+        rows = [row for each in transactions for row in (_row(each, full), *_rule_rows(each, full))]
         print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), rows)
 
 
@@ -85,7 +87,32 @@ def _transaction(block: Block, index: int) -> dict[str, Any]:
         "outcome": block.receipts[index].outcome,
         "code": refusal.code if refusal else None,
         "failed_operation": refusal.failed_operation if refusal else None,
+        "firings": _firings(block, index),
     }
+
+
+def _firings(block: Block, index: int) -> list[dict[str, Any]]:
+    """Returns the rules that fired or failed after a transaction, with their operations."""
+    effects = {each.id: each for each in map(Effect.decode, block.receipts[index].effects)}
+    return [
+        {
+            "rule": firing.rule,
+            "twin": firing.twin_id,
+            "failed": firing.failed,
+            "code": firing.code or None,
+            "operations": [
+                effects[each.effect].operation() for each in firing.events if each.effect in effects
+            ],
+        }
+        for firing in block.firings(index)
+    ]
+
+
+def _rule_rows(transaction: dict[str, Any], full: bool) -> Iterator[tuple[object, ...]]:
+    for firing in transaction["firings"]:
+        outcome = outcome_text("RULE_FAILED" if firing["failed"] else "RULE_FIRED", firing["code"])
+        cause = printable(f"  {firing['rule']} on {firing['twin']}")
+        yield "", cause, outcome, operations_text(firing["operations"], full=full)
 
 
 def _has_json(operations: Iterable[Operation]) -> bool:

@@ -12,7 +12,7 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.cli.shell.rendering import outcome_text
+from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.submitting import (
     Report,
     sign_line,
@@ -145,8 +145,8 @@ def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
             *([("reason", f"{receipt.detail} (not proven)")] if receipt and receipt.detail else []),
         ]
     )
-    for event in receipt.events if receipt else ():
-        click.echo(f"  {event.kind} {event.subject}, version {event.version}")
+    for line in event_lines(receipt) if receipt else ():
+        click.echo(f"  {line}")
 
 
 @tx.command(example="twinledger tx prove 64HEX --out one.proof --devnet D")

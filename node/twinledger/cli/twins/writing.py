@@ -21,7 +21,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import Command, expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
-from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.shell.rendering import event_lines, read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
@@ -110,8 +110,8 @@ def print_result(
     elif as_json:
         print_json(result.to_json() | warnings_json(warnings))
     else:
-        for event in result.events:
-            click.echo(f"{event.kind} {event.subject}, version {event.version}")
+        for line in event_lines(result):
+            click.echo(line)
         click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
         print_warnings(warnings)
 

@@ -157,7 +157,13 @@ class _Rebuild:
         """Applies an update, or returns the state key of a model that it needs first."""
         try:
             self.fold.add(
-                Update(update.version, update.operation, update.operation_index, update.origin)
+                Update(
+                    update.version,
+                    update.operation,
+                    update.operation_index,
+                    update.origin,
+                    update.effect_id or b"",
+                )
             )
         except ModelNeededError as needed:
             return needed.key

@@ -5,7 +5,7 @@ checked against the proven audit path.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from twinledger.client.records.chain import Block
@@ -15,8 +15,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import operation_messages
-from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import fits_index
 from twinledger.proofs.claims import (
     BlockClaim,
@@ -27,8 +25,8 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     TwinClaim,
 )
+from twinledger.queries.updates import transaction_updates
 from twinledger.twins import records
-from twinledger.twins.operations import registry
 from twinledger.twins.state_kinds import twin_content
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
@@ -118,6 +116,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         code=None if receipt.committed else reported.code,
         failed_operation=None if receipt.committed else reported.failed_operation,
         detail=None if receipt.committed else reported.detail,
+        firings=reported.firings,  # they follow from the events, apart from their reasons
     )
     if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")
@@ -136,27 +135,17 @@ class ProvenTransaction:
         """Its updates by twin and version, decoded once. Their cursors lack the index."""
         if not self.receipt.committed:
             return {}
-        split = signed_transactions.split(self.outcome_proof.transaction)
-        authors, operations = signed_transactions.authors(split), operation_messages(split.body)
-        return {
-            (event.subject, event.version): twin_service_pb2.TwinUpdate(
-                twin_id=event.subject,
-                version=event.version,
-                operation=operation,
-                operation_index=number,
-                origin=twin_service_pb2.Origin(
-                    transaction_id=self.receipt.transaction_id,
-                    authors=authors,
-                    observed_at_us=registry.observed_at_us(operation),
-                    block_time_us=self.header.time_us,
-                    cursor=twin_service_pb2.Cursor(height=self.header.height),
-                ),
-            )
-            for number, (operation, event) in enumerate(
-                zip(operations, self.receipt.events, strict=True)
-            )
-            if event.version
-        }
+        receipt = replace(self.receipt, effects=self.outcome_proof.effects)
+        updates = transaction_updates(self.outcome_proof.transaction, receipt, self.header, 0)
+        return {(each.twin_id, each.version): each for each in updates}
+
+    def withholds(self, twin_id: str, version: int) -> bool:
+        """Returns whether an effect that the proof does not disclose made this version."""
+        return (twin_id, version) not in self.updates and (twin_id, version) in self._of_effects
+
+    @cached_property
+    def _of_effects(self) -> set[tuple[str, int]]:
+        return {(each.subject, each.version) for each in self.receipt.events if each.effect}
 
 
 def transactions_of(claim: TransactionsClaim) -> Mapping[bytes, ProvenTransaction]:
@@ -179,7 +168,7 @@ def proven_update(
         LedgerError: ANSWER_UNPROVEN if the transaction made no such update.
     """
     transaction = proven.get(reported.origin.transaction_id)
-    if transaction is None:
+    if transaction is None or transaction.withholds(reported.twin_id, reported.version):
         position = twin_service_pb2.Origin(cursor=reported.origin.cursor)
         return twin_service_pb2.TwinUpdate(
             twin_id=reported.twin_id, version=reported.version, origin=position, withheld=True

@@ -53,6 +53,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
@@ -278,7 +279,8 @@ class VerifiedReads:
         proven = block_of(
             (await self._light.ask(proofs.block(height), timeout_seconds, at_head=False)).claim
         )
-        if all(receipt.committed for receipt in proven.receipts):
+        kinds = {event.kind for receipt in proven.receipts for event in receipt.events}
+        if EventKind.RULE_FAILED not in kinds and all(each.committed for each in proven.receipts):
             return proven
 
         async def attempt(node: RemoteNode, seconds: float) -> Block:

@@ -22,6 +22,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
+from twinledger.ledger.receipt import receipts_match
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -77,7 +78,7 @@ def _require_linked(message: block_pb2.Block, parent: bytes) -> None:
         raise _unproven(f"block {header.height} does not follow the one before it")
     if tree_hash(message.transactions) != header.transactions_root:
         raise _unproven(f"block {header.height} has other transactions")
-    if tree_hash(message.receipts) != header.receipts_root:
+    if not receipts_match(message.receipts, header.receipts_root):
         raise _unproven(f"block {header.height} has other receipts")
 
 

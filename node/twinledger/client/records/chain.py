@@ -8,7 +8,7 @@ from typing import Final
 from twinledger.arguments.checking import checked_methods
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.receipt import Receipt, Refusal
+from twinledger.ledger.receipt import EventKind, Firing, Receipt, Refusal, firings
 from twinledger.ledger.transaction import TransactionId, transaction_id
 from twinledger.ledger.untrusted import from_node
 from twinledger.ledger.wire import read_message
@@ -28,8 +28,8 @@ class Block:
         header_bytes: The encoded header, as received.
         kind: BLOCK or CONFIGURATION; None in a proven block, because the header does not record it.
         transactions: Serialized SignedTransactions, in order.
-        receipts: Their receipts, in order.
-        refusals: The node's reasons why some had no effect; no proof covers them.
+        receipts: Their receipts, in order, with the effects of rules.
+        refusals: The node's reasons why some had no effect or rules failed; no proof covers them.
     """
 
     header: BlockHeader
@@ -47,7 +47,16 @@ class Block:
 
     def refusal(self, index: int) -> Refusal | None:
         """Returns the node's reason why a transaction had no effect; None if it had one."""
+        if index < len(self.receipts) and self.receipts[index].committed:
+            return None
         return next((each for each in self.refusals if each.index == index), None)
+
+    def firings(self, index: int) -> list[Firing]:
+        """Returns the rules that fired or failed after a transaction, with the node's codes."""
+        events = self.receipts[index].events
+        if not any(event.kind is EventKind.RULE_FAILED for event in events):
+            return firings(events)
+        return firings(events, [each for each in self.refusals if each.index == index])
 
     @classmethod
     def from_message(cls, message: block_pb2.Block, *, proven: bool = False) -> "Block":
@@ -69,7 +78,7 @@ class Block:
 
 
 def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[Refusal, ...]:
-    """Returns the node's refusals, ignoring any that concern a committed transaction."""
+    """Returns the node's refusals, ignoring any for which the receipts show no failure."""
     return tuple(
         Refusal(
             each.index,
@@ -77,8 +86,13 @@ def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[
             each.failed_operation if each.HasField("failed_operation") else None,
         )
         for each in message.refusals
-        if each.index < len(receipts) and not receipts[each.index].committed
+        if each.index < len(receipts) and _failed(receipts[each.index], each.failed_operation)
     )
+
+
+def _failed(receipt: Receipt, position: int) -> bool:
+    events = receipt.events[position : position + 1]
+    return not receipt.committed or any(each.kind is EventKind.RULE_FAILED for each in events)
 
 
 def _kind_of(message: block_pb2.Block) -> str:

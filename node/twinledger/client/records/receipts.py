@@ -9,7 +9,15 @@ from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.arguments.forms import Count
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.receipt import DETAIL_LENGTH_MAX, Event, EventKind, Outcome
+from twinledger.ledger.receipt import (
+    DETAIL_LENGTH_MAX,
+    Event,
+    EventKind,
+    Firing,
+    Outcome,
+    Refusal,
+    firings,
+)
 from twinledger.ledger.untrusted import from_node
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
@@ -61,13 +69,14 @@ class TransactionReceipt:
         height: The block that contains it.
         index: Its position in that block, from 0.
         outcome: COMMITTED, or REJECTED if it had no effect. Its id is used up in both cases.
-        events: Its effects, one for each operation.
+        events: One for each operation, in order; then those of the rules that it fired.
         block_time_us: The block's time, microseconds since 1970.
         code: The node's reason for the rejection, which no proof covers; None if not rejected.
         failed_operation: The index of the failed operation, according to the node; None if none
             failed.
         detail: The particulars of the rejection, according to the node. None unless this client is
             the transaction's first author or may read everything.
+        firings: The rules that fired or failed after it. One that failed does not undo it.
     """
 
     transaction_id: bytes
@@ -79,6 +88,7 @@ class TransactionReceipt:
     code: str | None = None
     failed_operation: int | None = None
     detail: str | None = None
+    firings: tuple[Firing, ...] = ()
 
     @property
     def cursor(self) -> Cursor:
@@ -99,7 +109,8 @@ class TransactionReceipt:
         """Converts the protobuf message; an unknown outcome or event is ANSWER_UNPROVEN."""
         try:
             outcome = Outcome(message.outcome)
-            events = [Event(EventKind(e.kind), e.subject, e.version) for e in message.events[:]]
+            listed = message.events[:]
+            events = [Event(EventKind(e.kind), e.subject, e.version, e.effect) for e in listed]
         except ValueError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
         code, detail = message.code, message.detail
@@ -113,7 +124,21 @@ class TransactionReceipt:
             (code and from_node(code, DETAIL_LENGTH_MAX)) or None,
             message.failed_operation if message.HasField("failed_operation") else None,
             (detail and from_node(detail, DETAIL_LENGTH_MAX)) or None,
+            tuple(firings(events, _rule_refusals(message))) if len(events) > 1 else (),
         )
+
+
+def _rule_refusals(message: block_pb2.Receipt) -> list[Refusal]:
+    return [
+        Refusal(
+            message.index,
+            from_node(event.code, DETAIL_LENGTH_MAX),
+            position,
+            detail=from_node(event.detail, DETAIL_LENGTH_MAX),
+        )
+        for position, event in enumerate(message.events)
+        if event.code
+    ]
 
 
 class Wait(StrEnum):

@@ -229,7 +229,8 @@ class TwinUpdate:
     Attributes:
         twin_id: The twin.
         version: Its version after the update.
-        operation: The protobuf message that was signed; `kind` and `changes` are easier to read.
+        operation: The protobuf message, as signed or as a rule generated it; `kind` and `changes`
+            are easier to read.
         operation_index: The operation's position in its transaction, from 0.
         origin: The authors, the time and the position in the chain.
         cursor: Where to resume after processing this update. If more updates of the same
@@ -238,6 +239,8 @@ class TwinUpdate:
         withheld: Whether this identity may not read the whole operation, which is then partly or
             entirely omitted. Verified reads omit it entirely, and the update's version and position
             are not proven.
+        effect_id: The id of the effect if a rule made the update, unless it is withheld. The origin
+            then names the rule's version as the only author, and the transaction that caused it.
     """
 
     twin_id: str
@@ -247,6 +250,7 @@ class TwinUpdate:
     origin: Origin
     cursor: Cursor
     withheld: bool = False
+    effect_id: bytes | None = None
 
     @property
     def kind(self) -> str | None:
@@ -283,6 +287,7 @@ class TwinUpdate:
             origin_from_message(message.origin),
             resume_at or Cursor.from_message(message.origin.cursor),
             message.withheld,
+            message.effect_id or None,
         )
 
 

@@ -55,7 +55,7 @@ def _check(block: Block, parent_hash: bytes) -> None:
         raise ChainBroken(f"block {block.height} does not name its parent's hash")
     if header.transactions_root != tree_hash(block.transactions):
         raise ChainBroken(f"the transactions of block {block.height} are not its header's")
-    if header.receipts_root != tree_hash(receipt.encode() for receipt in block.receipts):
+    if header.receipts_root != tree_hash(receipt.leaf() for receipt in block.receipts):
         raise ChainBroken(f"the receipts of block {block.height} are not its header's")
 
 

@@ -13,8 +13,7 @@ from dataclasses import dataclass
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import decode_refusals
-from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.receipt import decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import (
     HEIGHT_SIZE,
     decode_page,
@@ -101,7 +100,7 @@ class Tolerance:
         header = self.expected.get(header_key(height))
         if height > self.start or header is None:
             return False
-        return tree_hash(receipts) == BlockHeader.decode(header).receipts_root
+        return receipts_match(receipts, BlockHeader.decode(header).receipts_root)
 
 
 def _same_refusals(record: bytes, other: bytes) -> bool:

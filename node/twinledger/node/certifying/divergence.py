@@ -14,9 +14,8 @@ from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.receipt import RULE_KINDS, Event, Receipt, receipts_match
 from twinledger.ledger.trees.history_proof import decode_path, verify_consistency, verify_inclusion
-from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
 from twinledger.node.peers.transport import Peer
@@ -115,7 +114,8 @@ class DivergenceFinder:
 def _receipts_difference(
     own_block: StoredBlock, receipts: Sequence[bytes], certified: BlockHeader
 ) -> str:
-    if tree_hash(receipts) != certified.receipts_root or len(receipts) != len(own_block.receipts):
+    is_certified = receipts_match(receipts, certified.receipts_root)
+    if not is_certified or len(receipts) != len(own_block.receipts):
         raise LedgerError(Code.PROOF_INVALID, "the receipts are not those of the block")
     for own, other in zip(own_block.receipts, receipts, strict=True):
         if own != other:
@@ -128,5 +128,13 @@ def _receipts_difference(
 
 
 def _describe(receipt: Receipt) -> str:
-    events = ", ".join(f"{event.subject} version {event.version}" for event in receipt.events)
+    events = ", ".join(map(_describe_event, receipt.events))
     return f"{receipt.outcome} ({events})" if events else receipt.outcome
+
+
+def _describe_event(event: Event) -> str:
+    """Names an effect only by its id: the report goes to the log."""
+    if event.kind in RULE_KINDS:
+        return f"{event.kind} {event.subject}"
+    effect = f" by effect {event.effect.hex()[:12]}" if event.effect else ""
+    return f"{event.subject} version {event.version}{effect}"

@@ -24,7 +24,7 @@ from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.receipt import Receipt, Refusal
+from twinledger.ledger.receipt import Receipt, Refusal, refusals_by_index
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.feed import Feed
@@ -54,6 +54,7 @@ class Settled:
         block_time_us: The block's time.
         receipt: The transaction's receipt.
         refusal: This node's explanation of why it had no effect; None if it was committed.
+        rule_refusals: Its explanations of the RULE_FAILED events of a committed one.
     """
 
     height: int
@@ -61,6 +62,17 @@ class Settled:
     block_time_us: int
     receipt: Receipt
     refusal: Refusal | None
+    rule_refusals: Sequence[Refusal] = ()
+
+    @classmethod
+    def of(
+        cls, height: int, index: int, time_us: int, raw: bytes, refusals: Sequence[Refusal]
+    ) -> "Settled":
+        """Returns the outcome of a stored receipt and its transaction's refusals."""
+        receipt = Receipt.decode(raw)
+        if receipt.committed:
+            return cls(height, index, time_us, receipt, None, tuple(refusals))
+        return cls(height, index, time_us, receipt, refusals[0] if refusals else None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,16 +253,16 @@ class Submission:
         self._locating.executed(header.height, execution.consumed)
         async for pending in in_pieces(self.pool.expired(header.time_us)):
             self._settle(pending, Expired())
-        refusals = {refusal.index: refusal for refusal in execution.refusals}
+        refusals = refusals_by_index(execution.refusals)
         async for transaction_id, index in in_pieces(execution.consumed):
-            refusal, waiting = refusals.pop(index, None), self.pool.get(transaction_id)
+            reasons, waiting = refusals.pop(index, ()), self.pool.get(transaction_id)
             if waiting is None or not self.feed.is_awaited(transaction_id):
                 self.pool.remove(transaction_id)  # another node's client waits for it, if any
                 continue
-            receipt = Receipt.decode(execution.receipts[index])
-            outcome = Settled(header.height, index, header.time_us, receipt, refusal)
+            receipt = execution.receipts[index]
+            outcome = Settled.of(header.height, index, header.time_us, receipt, reasons)
             self._settle(waiting, outcome)
-        async for refusal in in_pieces(refusals.values()):
+        async for refusal, *_ in in_pieces(refusals.values()):
             self._refuse_copy(execution.transactions[refusal.index], refusal, header.height)
         self.pool.left_over(execution.left_over)
 
@@ -386,12 +398,12 @@ def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
     with chain.snapshot() as state:
         for height, group in groupby(sorted(set(locations)), attrgetter("height")):
             receipts, refused = state.outcomes(height)
-            refusals = {refusal.index: refusal for refusal in refused}
+            refusals = refusals_by_index(refused)
             time_us = state.header(height).time_us
             for location in group:
                 index = location.transaction_index
-                receipt = Receipt.decode(receipts[index])
-                outcomes[location] = Settled(height, index, time_us, receipt, refusals.get(index))
+                reasons = refusals.get(index, ())
+                outcomes[location] = Settled.of(height, index, time_us, receipts[index], reasons)
     return [outcomes[location] for location in locations]
 
 

@@ -66,6 +66,7 @@ class PeerProofs:
         with self.chain.snapshot() as snapshot:
             path = ChainProofs(snapshot).inclusion(height, size)
             block = block_message(snapshot.block(height))
+        del block.refusals[:]  # no hash covers them, and rules can add more than a peer accepts
         return pb.GetExecutedResponse(block=block, path=encode_path(path))
 
     def state(self, height: int, keys: Iterable[bytes]) -> pb.GetStateResponse:

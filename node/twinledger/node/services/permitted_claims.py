@@ -67,10 +67,12 @@ class PermittedClaims:
         return claim
 
     def history(self, request: pb.HistoryClaim) -> Claim:
-        """Returns a passport, without the transactions that the caller may not see."""
+        """Returns a passport, without the transactions and effects that the caller may not see."""
         twin_id = self._twin(request.twin_id)
         is_visible = self.visibility.shows_transaction
-        claim = history_claim(self.builder, twin_id, _height(request), is_visible)
+        claim = history_claim(
+            self.builder, twin_id, _height(request), is_visible, self.visibility.shows_effect
+        )
         keys = [leaf.key for leaf in claim.leaves]
         if len(self.visibility.readable_keys(twin_id, keys)) < len(keys):
             raise _denied("a part of the twin is hidden from this identity")
@@ -125,14 +127,19 @@ class PermittedClaims:
         twin_id, size = self._twin(request.twin_id), page_size(request.page_size)
         is_visible = self.visibility.shows_transaction
         return read_builder.updates_claim(
-            self.builder, twin_id, request.after_version, size, is_visible
+            self.builder,
+            twin_id,
+            request.after_version,
+            size,
+            is_visible,
+            self.visibility.shows_effect,
         )
 
     def block_transactions(self, request: pb.BlockTransactionsClaim) -> Claim:
         """Returns the claim of some transactions of a block that the caller may see."""
         indexes, is_visible = _bounded(request.indexes), self.visibility.shows_transaction
         return read_builder.block_transactions_claim(
-            self.builder, request.height, indexes, is_visible
+            self.builder, request.height, indexes, is_visible, self.visibility.shows_effect
         )
 
     def _twin(self, text: str) -> TwinId:

@@ -13,6 +13,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
+from twinledger.twins.access import READ_ALL
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
@@ -75,7 +76,7 @@ def _settled_stage(settled: Settled, certified_height: int) -> ledger_service_pb
 def receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Receipt:
     """Renders a receipt, with the detail of a refusal if the reader may see it."""
     receipt, refusal = settled.receipt, settled.refusal
-    return block_pb2.Receipt(
+    message = block_pb2.Receipt(
         transaction_id=receipt.transaction_id,
         height=settled.height,
         index=settled.index,
@@ -84,11 +85,20 @@ def receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Recei
         failed_operation=refusal.failed_operation if refusal else None,
         detail=refusal.detail if refusal and sees_detail(reader, refusal) else "",
         events=[
-            block_pb2.ReceiptEvent(kind=event.kind, subject=event.subject, version=event.version)
+            block_pb2.ReceiptEvent(
+                kind=event.kind, subject=event.subject, version=event.version, effect=event.effect
+            )
             for event in receipt.events
         ],
         block_time_us=settled.block_time_us,
     )
+    for each in settled.rule_refusals:
+        # They may come from another node's snapshot, and no hash vouches for the position.
+        if each.failed_operation is not None and each.failed_operation < len(message.events):
+            event = message.events[each.failed_operation]
+            event.code = each.code
+            event.detail = each.detail if reader.role in READ_ALL else ""
+    return message
 
 
 def block_message(block: StoredBlock) -> block_pb2.Block:

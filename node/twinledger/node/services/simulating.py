@@ -25,7 +25,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.state import Overlay, SortedState
 from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, assemble, build_body
 from twinledger.ledger.wire import read_message
@@ -57,10 +56,7 @@ def simulate(
     judge.execute(_prepared(request, visibility, chain_id, agreed.limits))
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
-    receipt, refusal = Receipt.decode(judge.receipts[0]), next(iter(judge.refusals), None)
-    settled = Settled(
-        receipt=receipt, refusal=refusal, height=height, index=0, block_time_us=time_us
-    )
+    settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
     twin_ids = sorted({update.twin_id for update in judge.updates})
     return pb.SimulateResponse(
         receipt=receipt_message(settled, visibility.reader),

@@ -76,7 +76,7 @@ class Updates:
             if read_bytes > _HISTORY_BYTES:
                 break
             block, in_block = self.chain.block(height), list(group)
-            read_bytes += len(block.payload)
+            read_bytes += len(block.payload) + sum(map(len, block.receipts))
             wanted = {location.version for location in in_block}
             updates += [
                 update

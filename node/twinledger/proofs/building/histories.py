@@ -9,6 +9,8 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Receipt, effect_id, receipt_leaf
+from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.history_tree import SubtreeId, append, inclusion_proof
 from twinledger.proofs import signed_transactions
@@ -29,16 +31,25 @@ _PAGE = 1_000
 # The least size of one update in a bundle. A twin with too many updates is refused early.
 _ITEM_BYTES = 100
 
+ReadableEffect = Callable[[int, bytes], bool]
+"""Returns whether the effect with an id, in the block at a height, may be disclosed."""
+
+
+def no_effect(_height: int, _effect_id: bytes) -> bool:
+    """Discloses no effect."""
+    return False
+
 
 def history_claim(
     builder: Builder,
     twin_id: TwinId,
     height: int | None,
     readable: Callable[[int, int], bool],
+    readable_effect: ReadableEffect = no_effect,
 ) -> HistoryClaim:
     """Returns a twin's passport as of a block.
 
-    Transactions that are pruned, or that ``readable`` forbids, are left out.
+    Transactions and effects that are pruned, or that may not be disclosed, are left out.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PROOF_TOO_LARGE; PRUNED if the state of
@@ -48,7 +59,7 @@ def history_claim(
     version = TwinRecord.decode(twin_id, whole.twin.record).version
     if version * _ITEM_BYTES > MAX_BYTES:
         raise too_large()
-    items = _Items(builder, readable)
+    items = _Items(builder, readable, readable_effect)
     after = 0
     while after < version:
         page = builder.chain.updates(twin_id, after, min(_PAGE, version - after))
@@ -58,11 +69,13 @@ def history_claim(
             items.add(update)
         after = page[-1].version
     transactions = tuple(items.transactions.values())
-    return HistoryClaim(twin_id, whole.twin, whole.leaves, tuple(items.updates), transactions)
+    return HistoryClaim(
+        twin_id, whole.twin, whole.leaves, tuple(items.updates), transactions, tuple(items.effects)
+    )
 
 
 def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionClaim:
-    """Returns the claim of a transaction and its receipt.
+    """Returns the claim of a transaction and its receipt, which never holds an effect.
 
     Raises:
         LedgerError: TRANSACTION_NOT_FOUND; HEIGHT_NOT_REACHED if its block is not certified yet;
@@ -73,7 +86,7 @@ def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionCla
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     height, index = builder.certified(location.height), location.transaction_index
     outcome = BlockTrees(builder, height).outcome(index)
-    fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__}
+    fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__ if name != "effects"}
     return TransactionClaim(builder.block(height), **fields)
 
 
@@ -87,50 +100,77 @@ class BlockTrees:
     def __init__(self, builder: Builder, height: int) -> None:
         self._transactions = builder.chain.transactions(height)
         self._receipts = builder.chain.receipts(height)
-        self._trees = [_Leaves.of(each) for each in (self._transactions, self._receipts)]
+        self._height = height
+        self._leaves = [receipt_leaf(each) for each in self._receipts]
+        self._trees = [_Leaves.of(each) for each in (self._transactions, self._leaves)]
 
     def __len__(self) -> int:
         return len(self._transactions)
 
-    def outcome(self, index: int) -> OutcomeProof:
-        """Returns the transaction at an index and its receipt, with their paths."""
-        count = len(self)
+    def outcome(self, index: int, readable: ReadableEffect = no_effect) -> OutcomeProof:
+        """Returns a transaction and its receipt's leaf, with their paths and readable effects."""
+        count, receipt, leaf = len(self), self._receipts[index], self._leaves[index]
+        effects = () if receipt == leaf else Receipt.decode(receipt).effects
         paths = [encode_path(inclusion_proof(tree, index, count)) for tree in self._trees]
         return OutcomeProof(
             self._transactions[index],
             paths[0],
-            self._receipts[index],
+            leaf,
             paths[1],
             sides_of(index, count),
+            tuple(each for each in effects if readable(self._height, effect_id(each))),
         )
 
 
 class _Items:
-    """Collects the updates of a history, and those of their transactions that can be disclosed."""
+    """Collects the updates of a history, and the transactions and effects to disclose."""
 
-    def __init__(self, builder: Builder, readable: Callable[[int, int], bool]) -> None:
+    def __init__(
+        self,
+        builder: Builder,
+        readable: Callable[[int, int], bool],
+        readable_effect: ReadableEffect,
+    ) -> None:
+        self._readable_effect = readable_effect
         self._chain = builder.chain
         self._readable = readable
         self._size = 0
         self.updates: list[HistoryItem] = []
         self.transactions: dict[bytes, DisclosedTransaction] = {}
+        self.effects: list[bytes] = []
+        self._block_effects: tuple[int, dict[bytes, bytes]] | None = None
         self._block: tuple[int, BlockHeader, list[bytes] | None] | None = None
 
     def add(self, update: UpdateLocation) -> None:
         """Adds an update."""
         _, header, transactions = self._read(update.height)
-        transaction_id = update.transaction_id
-        time = Timestamp(header.time_us)
-        self.updates.append(
-            HistoryItem(transaction_id, update.operation_index, update.height, time)
-        )
-        readable = self._readable(update.height, update.transaction_index)
-        if transactions is not None and readable and transaction_id not in self.transactions:
-            raw = transactions[update.transaction_index]
-            self._size += len(raw)
-            if self._size > MAX_BYTES:
-                raise too_large()
-            self.transactions[transaction_id] = signed_transactions.split(raw)
+        history_id, time = update.history_id, Timestamp(header.time_us)
+        self.updates.append(HistoryItem(history_id, update.operation_index, update.height, time))
+        if transactions is None or history_id in self.transactions:
+            return
+        raw = transactions[update.transaction_index]
+        signed = signed_transactions.split(raw)
+        if transaction_id(signed.body) == history_id:
+            if self._readable(update.height, update.transaction_index):
+                self._count(raw)
+                self.transactions[history_id] = signed
+        elif self._readable_effect(update.height, history_id):
+            self.effects.append(self._effect(update.height, history_id))
+            self._count(self.effects[-1])
+
+    def _count(self, disclosed: bytes) -> None:
+        self._size += len(disclosed)
+        if self._size > MAX_BYTES:
+            raise too_large()
+
+    def _effect(self, height: int, history_id: bytes) -> bytes:
+        if self._block_effects is None or self._block_effects[0] != height:
+            receipts = map(Receipt.decode, self._chain.receipts(height))
+            effects = {effect_id(raw): raw for each in receipts for raw in each.effects}
+            self._block_effects = height, effects
+        if history_id not in self._block_effects[1]:
+            raise LedgerError(Code.DATA_DAMAGED, f"an update is not in its block {height}")
+        return self._block_effects[1][history_id]
 
     def _read(self, height: int) -> tuple[int, BlockHeader, list[bytes] | None]:
         if self._block is None or self._block[0] != height:

@@ -8,7 +8,7 @@ from typing import Final
 
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.builder import Builder, disclosed, too_large
-from twinledger.proofs.building.histories import BlockTrees
+from twinledger.proofs.building.histories import BlockTrees, ReadableEffect, no_effect
 from twinledger.proofs.building.sources import UpdateLocation
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
@@ -91,7 +91,12 @@ def _leaves(
 
 
 def updates_claim(
-    builder: Builder, twin_id: TwinId, after_version: int, limit: int, readable: Readable
+    builder: Builder,
+    twin_id: TwinId,
+    after_version: int,
+    limit: int,
+    readable: Readable,
+    readable_effect: ReadableEffect = no_effect,
 ) -> TransactionsClaim:
     """Returns the claim of the transactions of a twin's updates after a version, as many as fit.
 
@@ -109,20 +114,29 @@ def updates_claim(
     size = 0
     for height, group in groupby(updates, key=_height_of):
         block = _block_outcomes(
-            builder, height, (update.transaction_index for update in group), readable
+            builder,
+            height,
+            (update.transaction_index for update in group),
+            readable,
+            readable_effect,
         )
         blocks.append(block)
-        size += sum(len(each.transaction) + len(each.receipt) for each in block.transactions)
+        for each in block.transactions:
+            size += sum(map(len, (each.transaction, each.receipt, *each.effects)))
         if size > PAGE_BYTES:
             break
     # A claim needs at least one block: the newest, if there are no updates.
     return TransactionsClaim(
-        tuple(blocks) or (_block_outcomes(builder, builder.size - 1, (), readable),)
+        tuple(blocks) or (_block_outcomes(builder, builder.size - 1, (), readable, no_effect),)
     )
 
 
 def block_transactions_claim(
-    builder: Builder, height: int, indexes: Sequence[int], readable: Readable
+    builder: Builder,
+    height: int,
+    indexes: Sequence[int],
+    readable: Readable,
+    readable_effect: ReadableEffect = no_effect,
 ) -> TransactionsClaim:
     """Returns the claim of some transactions of a block, or of only its header.
 
@@ -130,17 +144,23 @@ def block_transactions_claim(
         LedgerError: HEIGHT_NOT_REACHED; PRUNED if its body was pruned.
     """
     height = builder.certified(height)
-    return TransactionsClaim((_block_outcomes(builder, height, indexes, readable),))
+    return TransactionsClaim(
+        (_block_outcomes(builder, height, indexes, readable, readable_effect),)
+    )
 
 
 def _block_outcomes(
-    builder: Builder, height: int, indexes: Iterable[int], readable: Readable
+    builder: Builder,
+    height: int,
+    indexes: Iterable[int],
+    readable: Readable,
+    readable_effect: ReadableEffect,
 ) -> BlockOutcomes:
     wanted = sorted({index for index in indexes if readable(height, index)})
     outcomes: list[OutcomeProof] = []
     if wanted:
         trees = BlockTrees(builder, height)
-        outcomes = [trees.outcome(index) for index in wanted if index < len(trees)]
+        outcomes = [trees.outcome(index, readable_effect) for index in wanted if index < len(trees)]
     return BlockOutcomes(builder.block(height), tuple(outcomes))
 
 

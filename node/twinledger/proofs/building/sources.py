@@ -136,8 +136,8 @@ class UpdateLocation(Location, Protocol):
         ...
 
     @property
-    def transaction_id(self) -> bytes:
-        """The transaction's id, which is known even if its block was pruned."""
+    def history_id(self) -> bytes:
+        """The id of the transaction or the rule's effect, known even if its block was pruned."""
         ...
 
 

@@ -3,6 +3,7 @@
 The history head in the twin's record commits to the chain of updates, and the version counts them,
 so no update can be left out, added or moved. A transaction's body is identified by its hash. If a
 retention policy deleted the body, its update still has its position in the chain.
+The effect of a rule is identified by its hash too, which covers the rule's version and the cause.
 """
 
 from __future__ import annotations
@@ -16,10 +17,12 @@ from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.checking.rendering import operation_json, time_text
 from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.transactions import check_effects
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.effects import Effect
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
 
@@ -32,7 +35,8 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
     _check_complete(claim, twin)
     with errors_as(Code.PROOF_HISTORY):
         authors = _checked_transactions(claim)
-    updates = _update_facts(claim, authors)
+        effects = check_effects(claim.effects, [each.transaction for each in claim.updates])
+        updates = _update_facts(claim, authors, effects)
     pruned = sum(update["pruned"] for update in updates)
     statements = [
         *introduction(header, twin),
@@ -73,7 +77,7 @@ def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
 
 
 def _update_facts(
-    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]]
+    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, Effect]
 ) -> list[dict[str, Any]]:
     operations = {
         id_: dict(enumerate(operation_messages(each.body)))
@@ -88,13 +92,18 @@ def _update_facts(
             "block_time_us": update.time.us,
             "height": update.height,
         }
+        effect = effects.get(update.transaction)
+        if effect is not None:
+            operation = effect.operation()
+            origin |= {"transaction_id": effect.cause_id.hex(), "authors": [effect.rule]}
         facts.append(
             {
                 "version": version,
                 "operation": None if operation is None else operation_json(operation),
                 "operation_index": update.operation,
                 "origin": origin,
-                "pruned": update.transaction not in authors,
+                "pruned": update.transaction not in authors and effect is None,
+                **({} if effect is None else {"effect_id": update.transaction.hex()}),
             }
         )
     return facts

@@ -14,7 +14,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.ledger.untrusted import exact_ascii, quoted
@@ -52,7 +52,7 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
     with errors_as(Code.PROOF_TRANSACTION):
         if tree_hash(claim.transactions) != header.transactions_root:
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other transactions")
-        if tree_hash(claim.receipts) != header.receipts_root:
+        if not receipts_match(claim.receipts, header.receipts_root):
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
     count = plural(len(receipts), "transaction", "transactions")

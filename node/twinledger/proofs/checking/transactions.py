@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.receipt import Event, Receipt, effect_id
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
@@ -15,8 +17,10 @@ from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import OutcomeProof, TransactionClaim
+from twinledger.twins.effects import Effect
 
 _REASON_NOT_PROVEN = "Why it was rejected: the companies sign the outcome, not the reason."
+_EFFECTS_NOT_PROVEN = "What the rules wrote: that is in the histories of the twins."
 _TOTAL_NOT_PROVEN = "The total after an addition: this file shows only the amount that was added."
 
 
@@ -30,24 +34,28 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
         f"{block} holds transaction {receipt.transaction_id.hex()}.",
         f"Its authors are {', '.join(authors)}.",
         f"It {'took effect' if receipt.committed else 'was rejected and never takes effect'}.",
-        *(f"{e.kind} {e.subject}, version {e.version}." for e in receipt.events),
+        *(f"{event}." for event in receipt.events),
     )
     facts = {
         "transaction_id": receipt.transaction_id.hex(),
         "outcome": str(receipt.outcome),
         "authors": list(authors),
         "operations": [operation_json(each) for each in operations],
-        "events": [
-            {"kind": str(e.kind), "subject": e.subject, "version": e.version}
-            for e in receipt.events
-        ],
+        "events": [_event_facts(event) for event in receipt.events],
     }
     not_proven = [TRUTH_NOT_PROVEN]
     if not receipt.committed:
         not_proven.append(_REASON_NOT_PROVEN)
     elif any(c.HasField("increment") for each in operations for c in each.update_twin.changes):
         not_proven.append(_TOTAL_NOT_PROVEN)
+    if any(event.effect for event in receipt.events):
+        not_proven.append(_EFFECTS_NOT_PROVEN)
     return CheckedClaim(header, statements, tuple(not_proven), facts)
+
+
+def _event_facts(event: Event) -> dict[str, object]:
+    facts = {"kind": str(event.kind), "subject": event.subject, "version": event.version}
+    return facts | {"effect": event.effect.hex()} if event.effect else facts
 
 
 def check_outcome(
@@ -74,4 +82,18 @@ def check_outcome(
         split = signed_transactions.split(proof.transaction)
         if receipt.transaction_id != transaction_id(split.body):
             raise LedgerError(Code.PROOF_TRANSACTION, "the receipt is another transaction's")
+        if isinstance(proof, OutcomeProof):
+            check_effects(proof.effects, [event.effect for event in receipt.events])
         return receipt, signed_transactions.check(split)
+
+
+def check_effects(effects: Sequence[bytes], ids: Iterable[bytes]) -> dict[bytes, Effect]:
+    """Checks that disclosed effects have some of these ids, in order; returns them by id.
+
+    Raises:
+        LedgerError: MALFORMED.
+    """
+    remaining = iter(ids)
+    if not all(effect_id(raw) in remaining for raw in effects):
+        raise LedgerError(Code.MALFORMED, "it discloses an effect that does not belong to it")
+    return {effect.id: effect for effect in map(Effect.decode, effects)}

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
 
 TEXT_CHARACTERS_MAX: Final = 80
@@ -27,7 +28,7 @@ _MONTHS: Final = (
 
 def name(text: str) -> str:
     """Returns an id, a path or an address as it is; anything else is quoted."""
-    return text if _NAME.fullmatch(text) else legible_quote(text)
+    return text if _NAME.fullmatch(text) or is_rule_version(text) else legible_quote(text)
 
 
 def names(texts: Iterable[str]) -> str:

@@ -5,12 +5,12 @@ The first sentence stands alone: whoever reads no further must not be misled.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Event, EventKind, Receipt
+from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
@@ -26,6 +26,7 @@ from twinledger.proofs.wording.phrases import (
     value,
 )
 from twinledger.twins import state_kinds
+from twinledger.twins.effects import Effect
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import own_parts
 from twinledger.twins.models.records import MODELS
@@ -60,7 +61,9 @@ def _transaction(claim: claims.TransactionClaim, header: BlockHeader, _: Facts) 
     return _outcome(header, claim.transaction, claim.receipt)
 
 
-def _outcome(header: BlockHeader, raw: bytes, raw_receipt: bytes) -> Iterator[str]:
+def _outcome(
+    header: BlockHeader, raw: bytes, raw_receipt: bytes, effects: Sequence[bytes] = ()
+) -> Iterator[str]:
     receipt, date = Receipt.decode(raw_receipt), day(header.time_us)
     if not receipt.consumed:
         # Its signatures may be forged, so nobody may be named as its author.
@@ -82,9 +85,32 @@ def _outcome(header: BlockHeader, raw: bytes, raw_receipt: bytes) -> Iterator[st
     ]
     if len(changes) == 1:
         yield f"On {date} {changes[0]}"
-        return
-    yield f"On {date} {authors} made {len(changes)} changes in one transaction; all took effect."
-    yield from (f"Change {number}: {each}" for number, each in enumerate(changes, start=1))
+    else:
+        count = len(changes)
+        yield f"On {date} {authors} made {count} changes in one transaction; all took effect."
+        yield from (f"Change {number}: {each}" for number, each in enumerate(changes, start=1))
+    yield from _firings(receipt.events, _by_id(effects or receipt.effects))
+
+
+def _by_id(effects: Iterable[bytes]) -> dict[bytes, Effect]:
+    return {effect.id: effect for effect in map(Effect.decode, effects)}
+
+
+def _firings(events: Sequence[Event], disclosed: dict[bytes, Effect]) -> Iterator[str]:
+    for firing in firings(events):
+        rule, twin = f"the rule {name(firing.rule)}", name(firing.twin_id)
+        if firing.failed:
+            yield f"After that {rule} FAILED on {twin} and changed nothing; the transaction stands."
+            continue
+        yield f"After that {rule} fired on {twin}."
+        for event in firing.events:
+            if effect := disclosed.get(event.effect):
+                yield f"That rule {describe(effect.operation(), done=True)}."
+            else:
+                yield (
+                    f"That rule made version {event.version} of {name(event.subject)};"
+                    " its content is not in this file."
+                )
 
 
 def _result(event: Event) -> str:
@@ -110,7 +136,7 @@ def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) 
     for block in claim.blocks:
         header = BlockHeader.decode(block.block.header)
         for each in block.transactions:
-            yield from _outcome(header, each.transaction, each.receipt)
+            yield from _outcome(header, each.transaction, each.receipt, each.effects)
 
 
 # Twins.
@@ -183,7 +209,8 @@ def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> I
         )
         for each in claim.transactions
     }
-    hidden = sum(each.transaction not in disclosed for each in claim.updates)
+    effects = _by_id(claim.effects)
+    hidden = sum(each["pruned"] for each in facts["updates"])
     yield (
         f"Up to {_when(header)} the ledger recorded exactly {count} to the twin {name(claim.id)}."
         + (
@@ -198,6 +225,11 @@ def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> I
             authors, operations = disclosed[update.transaction]
             operation = operations.get(update.operation, operation_pb2.Operation())
             words = f"{authors} {describe(operation, done=True)}"
+        elif effect := effects.get(update.transaction):
+            words = (
+                f"the rule {name(effect.rule)} {describe(effect.operation(), done=True)},"
+                f" caused by transaction {effect.cause_id.hex()}"
+            )
         yield f"Change {number}, on {moment(update.time.us)}: {words}."
     yield f"After these changes {_whole(twin)}."
     yield from _leaves(twin)

@@ -9,8 +9,7 @@ from twinledger.consensus import Entry, EntryKind, Index
 from twinledger.consortium.members import consortium_hash
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Refusal, decode_refusals
-from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.receipt import Refusal, decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -201,7 +200,7 @@ class ChainReader:
                 Code.PRUNED, f"the oldest receipts it keeps are of {self.receipts_from}"
             )
         receipts, refusals = decode_receipts(self._view.get(receipts_key(height)) or b"")
-        if tree_hash(receipts) != root:
+        if not receipts_match(receipts, root):
             raise _damaged(f"The receipts at height {height} do not match their root")
         try:
             return receipts, decode_refusals(refusals)

@@ -10,9 +10,10 @@ r height u64                receipts: for each one its length u32 and its bytes;
 s KEY                       agreed state: the canonical value at KEY
 t transaction id 32         where its id was consumed: height u64, index u32
 u TWIN 0x00 version u64     the update to that version: height u64, transaction u32, operation u32,
-                            transaction id 32: with it a history is proven without its blocks
+                            the id of the transaction or of a rule's effect 32: with it a history is
+                            proven without its blocks
 v height u64                the same updates by their block, for snapshots: for each one its length
-                            u32, version u64, transaction u32, operation u32, transaction id 32,
+                            u32, version u64, transaction u32, operation u32, that id 32,
                             TWIN; nothing for a block without any
 
 For mirrors (``changed_records``):
@@ -78,13 +79,16 @@ class Location(NamedTuple):
 
 
 class UpdateLocation(NamedTuple):
-    """The location of the update that produced a version of a twin."""
+    """The location of the update that produced a version of a twin.
+
+    `history_id` is the id of the transaction, or of the effect if a rule made the update.
+    """
 
     version: int
     height: int
     transaction_index: int
     operation_index: int
-    transaction_id: bytes
+    history_id: bytes
 
 
 def header_key(height: int) -> bytes:

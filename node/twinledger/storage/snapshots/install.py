@@ -17,10 +17,9 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt, decode_refusals
+from twinledger.ledger.receipt import EventKind, Receipt, decode_refusals, receipts_match
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.trees.history_tree import SubtreeId, append
-from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_tree import PageWriter, update
 from twinledger.ledger.trees.state_tree_page import (
     EMPTY,
@@ -147,7 +146,7 @@ class _Installation:
             raise snapshot_invalid("its configuration does not match its state")
         self._build_twin_trees()
         self._write(self._updates_by_twin())
-        self._write(self._histories())
+        self._check_histories()
         self._write(self._window())
         self._derive_from_state()
         self._database.write([], sync=True)
@@ -259,17 +258,18 @@ class _Installation:
             if key != receipts_key(expected):
                 break
             receipts, refusals = decode_receipts(record)
-            if tree_hash(receipts) != self._chain.header(expected).receipts_root:
+            if not receipts_match(receipts, self._chain.header(expected).receipts_root):
                 raise snapshot_invalid(f"the receipts of height {expected} are wrong")
             checked += 1
-            without_effect = list[int]()
+            failures = list[int]()
             for index, receipt in enumerate(map(Receipt.decode, receipts)):
                 if receipt.consumed:
                     yield _location_change(receipt.transaction_id, expected, index)
                 if not receipt.committed:
-                    without_effect.append(index)
+                    failures.append(index)
+                failures += [index for each in receipt.events if each.kind is EventKind.RULE_FAILED]
             refused = [each.index for each in decode_refusals(refusals)]
-            if refused != without_effect[: len(refused)]:
+            if refused != failures[: len(refused)]:
                 raise snapshot_invalid(
                     f"the refusals of height {expected} do not match its receipts"
                 )
@@ -282,7 +282,7 @@ class _Installation:
     # Twins.
 
     def _updates_by_twin(self) -> Iterator[Change]:
-        """Yields the updates of each block, keyed by twin."""
+        """Yields the updates of each block, keyed by twin, and their transactions' locations."""
         for key, record in self._database.scan(UPDATES, after_prefix(UPDATES)):
             height = decode_height(key[1:])
             updates = decode_block_updates(height, record)
@@ -293,11 +293,16 @@ class _Installation:
             if not in_order or encode_block_updates(updates) != record:
                 raise snapshot_invalid(f"the updates of height {height} are malformed")
             self._updates_listed += len(updates)
+            previous = -1
             for twin_id, location in updates:
                 yield update_change(twin_id, location)
+                # A transaction's first update is signed; later ones may have the ids of effects.
+                if location.transaction_index != previous:
+                    previous = location.transaction_index
+                    yield _location_change(location.history_id, height, previous)
 
-    def _histories(self) -> Iterator[Change]:
-        """Checks each twin's updates against its history head; yields transactions' locations."""
+    def _check_histories(self) -> None:
+        """Checks each twin's updates against its history head."""
         expected = 0
         for twin in twins(self._chain):
             expected += twin.version
@@ -309,9 +314,6 @@ class _Installation:
                     raise snapshot_invalid(f"the history of twin {twin.twin_id} has a gap")
                 location = decode_update(key, record)
                 head = self._next_head(twin.twin_id, head, location)
-                yield _location_change(
-                    location.transaction_id, location.height, location.transaction_index
-                )
             if (version, head) != (twin.version, twin.history_head):
                 raise snapshot_invalid(f"the history of twin {twin.twin_id} is wrong")
         if expected != self._updates_listed:
@@ -322,7 +324,7 @@ class _Installation:
             head,
             twin_id,
             location.version,
-            location.transaction_id,
+            location.history_id,
             location.operation_index,
             location.height,
             Timestamp(self._chain.header(location.height).time_us),
