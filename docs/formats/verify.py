@@ -171,9 +171,11 @@ HEAD = {"certificate": bytes, "consistency": bytes}
 
 def check_form(value, form):
     if isinstance(form, dict):
-        need(type(value) is dict and value.keys() == form.keys(), "PROOF_MALFORMED")
-        for key, part in form.items():
-            check_form(value[key], part)
+        need(type(value) is dict, "PROOF_MALFORMED")
+        keys = form.keys() if value.get("effects") else form.keys() - {"effects"}  # never empty
+        need(value.keys() == keys, "PROOF_MALFORMED")
+        for key in keys:
+            check_form(value[key], form[key])
     elif isinstance(form, list):
         need(type(value) is list, "PROOF_MALFORMED")
         for item in value:
@@ -706,10 +708,10 @@ def leaf_of(receipt):
     return leaf
 
 
-def check_effects(effects, ids, name):
+def check_effects(holder, ids, name):
     """Checks that disclosed effects have some of these ids, in order."""
     remaining = iter(ids)
-    need(all(domain("effect", each) in remaining for each in effects), name)
+    need(all(domain("effect", each) in remaining for each in holder.get("effects", ())), name)
 
 
 def checked_twin(twin_id, proof, head):
@@ -773,7 +775,7 @@ def check_history(claim, head):
     need(ids == [each for each in expected if each in set(ids)], name)
     for each in claim["transactions"]:
         check_signatures(each["body"], each["signatures"], name)
-    check_effects(claim["effects"], [update["transaction"] for update in claim["updates"]], name)
+    check_effects(claim, [update["transaction"] for update in claim["updates"]], name)
 
 
 def check_transaction(claim, head):
@@ -882,7 +884,7 @@ def check_transactions(claim, head):
     for header, each in zip(headers, claim["blocks"]):
         for outcome in each["transactions"]:
             check_outcome(outcome, header)
-            check_effects(outcome["effects"], effect_ids(outcome["receipt"]), name)
+            check_effects(outcome, effect_ids(outcome["receipt"]), name)
         # They must be ordered from left to right in the tree: by the turns from the root down.
         levels = [len(outcome["receipt_path"]) // 32 for outcome in each["transactions"]]
         sides = [outcome["sides"] for outcome in each["transactions"]]

@@ -72,6 +72,7 @@ from twinledger.ledger.errors import LedgerError as LedgerError
 from twinledger.ledger.names import Section as Section
 from twinledger.ledger.receipt import Event as Event
 from twinledger.ledger.receipt import EventKind as EventKind
+from twinledger.ledger.receipt import Firing as Firing
 from twinledger.ledger.receipt import Outcome as Outcome
 from twinledger.ledger.receipt import Receipt as Receipt
 from twinledger.ledger.roles import Role as Role

@@ -1,7 +1,8 @@
 """The bundle file: an anchor, later changes of the witnesses, a certified head, and one claim.
 
 Records are encoded as canonical maps whose keys are exactly the fields of their dataclasses. A
-bundle has only one encoding, so nothing can be added to a file unnoticed.
+bundle has only one encoding, so nothing can be added to a file unnoticed. A list that has a default
+is left out when it is empty: so bundles from before the field existed stay valid.
 """
 
 from __future__ import annotations
@@ -186,7 +187,9 @@ def _refuse(why: str) -> NoReturn:
 def _to_value(record: Any) -> CanonicalValue:
     """Returns the canonical value of a record, a tuple of records, or a plain value."""
     if is_dataclass(type(record)):
-        return {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
+        optional = _optional(type(record))
+        entries = {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
+        return {name: each for name, each in entries.items() if each or name not in optional}
     if isinstance(record, tuple):
         return [_to_value(item) for item in record]
     return cast("CanonicalValue", record)
@@ -214,8 +217,9 @@ def _read(kind: Any, value: Any) -> Any:
 
 
 def _read_fields(kind: Any, value: Any) -> Any:
-    hints = _hints(kind)
     entries = _exactly(dict, value)
+    absent = {name for name in _optional(kind) if not entries.get(name)}
+    hints = {name: hint for name, hint in _hints(kind).items() if name not in absent}
     if entries.keys() != hints.keys():
         raise LedgerError(Code.PROOF_MALFORMED, f"a {kind.__name__} has other fields")
     return kind(**{name: _read(hint, entries[name]) for name, hint in hints.items()})
@@ -226,6 +230,11 @@ def _exactly(kind: type[R], value: Any) -> R:
     if type(value) is not kind:
         raise LedgerError(Code.PROOF_MALFORMED, f"a value is not of type {kind.__name__}")
     return value
+
+
+@cache
+def _optional(kind: Any) -> frozenset[str]:
+    return frozenset(field.name for field in fields(kind) if field.default == ())
 
 
 @cache

@@ -344,7 +344,8 @@ class World(Chain):
                 height,
                 each.transaction_index,
                 each.operation_index,
-                Receipt.decode(block.receipts[each.transaction_index]).transaction_id,
+                each.effect_id
+                or Receipt.decode(block.receipts[each.transaction_index]).transaction_id,
             )
             for height, block in enumerate(self.blocks)
             for each in block.updates

@@ -34,6 +34,7 @@ class RaiseEvent:
 
     twin_id: TwinId
     path: str
+    value_bytes: int
 
 
 def _read_raise(message: operation_pb2.RaiseEvent, limits: Limits) -> RaiseEvent:
@@ -43,7 +44,7 @@ def _read_raise(message: operation_pb2.RaiseEvent, limits: Limits) -> RaiseEvent
     if size > VALUE_BYTES_MAX:
         detail = f"the event's value has {size:,} bytes; the limit is {VALUE_BYTES_MAX:,}"
         raise LedgerError(Code.BAD_VALUE, detail)
-    return RaiseEvent(twin_id, f"{EVENTS}/{name}")
+    return RaiseEvent(twin_id, f"{EVENTS}/{name}", size)
 
 
 def raise_event(state: StateDraft, operation: RaiseEvent, context: Context) -> Event:
@@ -67,7 +68,7 @@ KINDS: Final = (
         read=_read_raise,
         apply=raise_event,
         work=120,
-        extra_work=lambda event, authors: 2 * rules_work(event.path, authors),
+        extra_work=lambda event, authors: event.value_bytes + 2 * rules_work(event.path, authors),
         disclose=_disclose,
     ),
 )
