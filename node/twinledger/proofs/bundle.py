@@ -187,7 +187,8 @@ def _refuse(why: str) -> NoReturn:
 def _to_value(record: Any) -> CanonicalValue:
     """Returns the canonical value of a record, a tuple of records, or a plain value."""
     if is_dataclass(type(record)):
-        optional = _optional(type(record))
+        kind: Any = type(record)
+        optional = _optional(kind)
         entries = {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
         return {name: each for name, each in entries.items() if each or name not in optional}
     if isinstance(record, tuple):

@@ -16,9 +16,9 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import assemble
 from twinledger.ledger.wire import read_message
 from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.histories import BlockTrees, transaction_claim
+from twinledger.proofs.building.histories import BlockTrees, outcome_claim, transaction_claim
 from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
-from twinledger.proofs.claims import Claim, OutcomeProof, TransactionClaim
+from twinledger.proofs.claims import Claim, TransactionClaim
 from twinledger.proofs.verify import verify
 from twinledger.twins.state_kinds import TABLE, StateLeafKind
 from twinledger.twins.totals import TOTALS
@@ -41,8 +41,7 @@ def sentences(claim: Claim) -> str:
 def claim_of(builder: Builder, height: int, index: int) -> TransactionClaim:
     """The claim that somebody would make of any transaction of a block."""
     outcome = BlockTrees(builder, height).outcome(index)
-    fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__}
-    return TransactionClaim(builder.block(height), **fields)
+    return outcome_claim(builder, height, outcome)
 
 
 def spoilt(raw: bytes) -> list[bytes]:

@@ -347,7 +347,7 @@ FLOW = b"sproperty/pump-3/reported/flow"
         (put(b"s", b"\x00"), "'' is of no known state kind"),
         (relationship_as_property, "is of no known state kind"),
         (put(b"stwin/\xff", b"\x00"), "state is not that of height 120"),
-        (updated(10, transaction_id=bytes(32)), "history of twin pump-2 is wrong"),
+        (updated(10, history_id=bytes(32)), "history of twin pump-2 is wrong"),
         (updated(10, operation_index=1), "history of twin pump-2 is wrong"),
         (updated(10, version=2), "history of twin pump-2 has a gap"),
         (updated(10, version=999), "history of twin pump-2 has a gap"),

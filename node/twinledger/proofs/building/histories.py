@@ -86,6 +86,11 @@ def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionCla
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     height, index = builder.certified(location.height), location.transaction_index
     outcome = BlockTrees(builder, height).outcome(index)
+    return outcome_claim(builder, height, outcome)
+
+
+def outcome_claim(builder: Builder, height: int, outcome: OutcomeProof) -> TransactionClaim:
+    """Returns an outcome in the block at a height as a claim of its own, without effects."""
     fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__ if name != "effects"}
     return TransactionClaim(builder.block(height), **fields)
 
