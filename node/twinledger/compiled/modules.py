@@ -20,6 +20,7 @@ _BY_PACKAGE: Final = {
     "twins": "access access_rules change history policy reading records state_keys state_kinds "
     "tallies tree",
     "twins.models": "records",
+    "twins.rules": "evaluating expressions operands operators",
     "twins.operations": "guard lifecycle registry",
     "execution": "checks faults judge prepare results step transaction trees work",
 }

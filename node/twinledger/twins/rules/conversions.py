@@ -43,7 +43,7 @@ _UNITS_NS: Final = {
     "us": 1_000,
     "ns": 1,
 }
-_DURATION: Final = re.compile(r"[+-]?(?:[0-9]++(?:\.[0-9]{1,9})?(?:ms|us|ns|[dhms])){1,4}")
+_DURATION: Final = re.compile(r"[+-]?(?:[0-9]+(?:\.[0-9]{1,9})?(?:ms|us|ns|[dhms])){1,4}")
 _DURATION_PART: Final = re.compile(r"([0-9]+)\.?([0-9]*)([a-z]+)")
 _BOOLS: Final = {
     **dict.fromkeys(("1", "t", "true", "True", "TRUE"), True),
