@@ -15,17 +15,9 @@ from twinledger.ledger.state import Overlay
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
+from twinledger.twins.rules.deciding import CAUSES
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
-_CAUSES: Final = frozenset(
-    {
-        EventKind.TWIN_CREATED,
-        EventKind.TWIN_UPDATED,
-        EventKind.TWIN_MIGRATED,
-        EventKind.SAMPLES_RECORDED,
-    }
-)
-"""The events after which a twin's rules run: all that can change what a rule reads."""
 _RULE_CHANGES: Final = frozenset({EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED})
 
 
@@ -129,7 +121,7 @@ def changed_twins(book: RuleBook, state: Overlay, events: list[Event]) -> list[C
     """Returns the twins with rules among the subjects of events, in the order of their first."""
     changed: dict[str, Changed] = {}
     for position, event in enumerate(events):
-        if event.kind not in _CAUSES:
+        if event.kind not in CAUSES:
             continue
         earlier = changed.get(event.subject)
         if earlier is not None:

@@ -1,7 +1,7 @@
 """Runs a route's questions as its visitor, and declares the parameters that routes share."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any, Final, TypeVar
 
@@ -65,6 +65,19 @@ class Asking:
         return await self.mirror.ask(self.identity, chain.height_at, block_time(at, number))
 
 
+async def read_body(request: Request, bytes_max: Mapping[str, int]) -> tuple[str, bytes]:
+    """Returns a request's media type and body; `bytes_max` has the limit of each allowed type."""
+    media_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    if media_type not in bytes_max:
+        raise LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {' or '.join(bytes_max)}")
+    content, most = bytearray(), bytes_max[media_type]
+    async for part in request.stream():
+        content += part
+        if len(content) > most:
+            raise LedgerError(Code.TOO_LARGE, f"a body of this type has at most {most} bytes")
+    return media_type, bytes(content)
+
+
 async def _asking(request: Request) -> Asking:
     # A misspelt parameter must not be ignored: the answer would be to another question.
     for name, _ in _undeclared(request):
@@ -91,7 +104,7 @@ def _unknown(request: Request, name: str) -> str:
 def _check_times(request: Request) -> None:
     """Refuses times that are valid, but would give an empty answer to another question."""
     parameters = request.query_params
-    for name in ("from", "to", "time"):
+    for name in ("from", "to", "time", "since", "until"):
         if _COARSE_TIME.fullmatch(text := parameters.get(name, "")):
             detail = f"{name}: {text} lies in 1970; in microseconds write {text.ljust(16, '0')}"
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -160,4 +173,13 @@ From = Annotated[
 To = Annotated[
     str | None, Query(description="The end, which is excluded.", examples=["2027-03-02"])
 ]
+Since = Annotated[
+    str,
+    Query(
+        description="The beginning, by the readings' own times and not by when they were recorded."
+        f" {_TIME}",
+        examples=["2025-01-01"],
+    ),
+]
+Until = Annotated[str | None, Query(description="The end by the same clock, which is excluded.")]
 After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]

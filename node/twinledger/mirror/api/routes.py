@@ -6,13 +6,22 @@ from typing import Any, Final
 from fastapi import APIRouter, Response
 from fastapi.responses import HTMLResponse, JSONResponse
 
-from twinledger.mirror.api import chain, consortium, events, graphs, series, submitting, twins
+from twinledger.mirror.api import (
+    chain,
+    consortium,
+    events,
+    graphs,
+    rules,
+    series,
+    submitting,
+    twins,
+)
 from twinledger.mirror.api.description import description
 from twinledger.mirror.api.page import page
 
 router: Final = APIRouter(prefix="/api/v1", generate_unique_id_function=lambda route: route.name)
 
-for _part in (twins, series, graphs, chain, submitting, events, consortium):
+for _part in (twins, series, graphs, chain, submitting, events, rules, consortium):
     router.include_router(_part.router)
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 
-from fastapi import APIRouter, Query, Request, Response
+from fastapi import APIRouter, Query, Response
 
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
@@ -26,7 +26,7 @@ from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
 from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
-from twinledger.mirror.api.asking import Asker
+from twinledger.mirror.api.asking import Asker, read_body
 from twinledger.mirror.api.schemas import schema_of
 from twinledger.mirror.proofs.proving import node_calls_per_second
 from twinledger.mirror.web.errors import ErrorBody, body_of, status_of
@@ -40,8 +40,8 @@ WAITING_S: Final = 30.0
 _FOLLOWING_S: Final = 5.0
 """How long a certified transaction's answer waits for the mirror to store its block."""
 _BODY_BYTES_MAX: Final = {
-    BYTES: TRANSACTION_BYTES_MAX,
     JSON: 2 * TRANSACTION_BYTES_MAX + (64 << 10),
+    BYTES: TRANSACTION_BYTES_MAX,
 }
 
 
@@ -94,7 +94,7 @@ async def post_transaction(
     mirror = asker.mirror
     reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
     with await mirror.submissions.take(asker.identity, rate):
-        media_type, content = await _body(asker.request)
+        media_type, content = await read_body(asker.request, _BODY_BYTES_MAX)
         transaction, author = await asyncio.to_thread(_parse, media_type, content)
         try:
             status = await _send(mirror.follower.ledger, transaction, wait)
@@ -113,18 +113,6 @@ async def post_transaction(
                 mirror.follower.wait_beyond(status.receipt.height - 1), _FOLLOWING_S
             )
     return await json_answer(status)
-
-
-async def _body(request: Request) -> tuple[str, bytes]:
-    media_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
-    if media_type not in _BODY_BYTES_MAX:
-        raise LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {JSON} or {BYTES}")
-    content, most = bytearray(), _BODY_BYTES_MAX[media_type]
-    async for part in request.stream():
-        content += part
-        if len(content) > most:
-            raise LedgerError(Code.TOO_LARGE, f"a body of this type has at most {most} bytes")
-    return media_type, bytes(content)
 
 
 def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:

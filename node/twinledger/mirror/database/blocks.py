@@ -9,7 +9,7 @@ from twinledger.ledger.receipt import Refusal
 
 @dataclass(frozen=True, slots=True)
 class Body:
-    """A block's transactions and their canonical receipts, as they were hashed."""
+    """A block's transactions and their canonical receipts, with the effects of rules."""
 
     transactions: tuple[bytes, ...]
     receipts: tuple[bytes, ...]

@@ -35,7 +35,8 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
     """Adds or replaces rows. No key may occur twice among them."""
     others = (each.name for each in table.columns if not each.primary_key)
     assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
-    replacing = f"ON CONFLICT ({_names(table.primary_key)}) DO UPDATE SET {assignments}"
+    action = f"UPDATE SET {assignments}" if assignments else "NOTHING"
+    replacing = f"ON CONFLICT ({_names(table.primary_key)}) DO {action}"
     if is_sqlite(connection) or len(rows) < _STAGED_ROWS_MIN:
         _execute_many(connection, f"{_insertion(table)} {replacing}", rows)
         return

@@ -4,12 +4,13 @@ The header's hashes cover the records and, through its parents, every stored tra
 rows are derived again from those. Whether the members certified that header is for the caller to
 verify, with `Report.position`.
 
-No hash covers `certified_by`, the reasons in `transactions`, or those rows of `changes` that were
-copied from an earlier state and have since been followed by others.
+No hash covers `certified_by`, the reasons in `transactions` and `firings`, or those rows of
+`changes` that were copied from an earlier state and have since been followed by others.
 """
 
 import json
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
@@ -18,7 +19,7 @@ from sqlalchemy import Connection, Row, Table, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import EventKind, Refusal
+from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
@@ -179,8 +180,9 @@ class _History:
         else:
             self._changes.add(updates, None)
         rows = self._rows
-        pending = (rows.blocks, rows.transactions, rows.updates, rows.samples, self._changes.rows)
-        if sum(map(len, pending)) > _PENDING_ROWS_MAX or self._pending_bytes > _PENDING_BYTES_MAX:
+        tables = (rows.blocks, rows.transactions, rows.updates, rows.samples, rows.firings)
+        pending = sum(map(len, tables)) + len(self._changes.rows)
+        if pending > _PENDING_ROWS_MAX or self._pending_bytes > _PENDING_BYTES_MAX:
             self._note_expected()
 
     def _body(self, header: BlockHeader) -> Body:
@@ -192,22 +194,26 @@ class _History:
         body = Body(
             tuple([row.signed for row in rows]),
             tuple([row.receipt for row in rows]),
-            tuple(
-                [
-                    Refusal(
-                        row.transaction_index, row.code, row.failed_operation, "", row.detail or ""
-                    )
-                    for row in rows
-                    if row.code is not None
-                ]
-            ),
+            tuple(self._refusals(header.height)),
         )
-        self._pending_bytes += sum(map(len, body.transactions))
-        roots = (tree_hash(body.transactions), tree_hash(body.receipts))
-        if roots != (header.transactions_root, header.receipts_root):
+        self._pending_bytes += sum(map(len, (*body.transactions, *body.receipts)))
+        if tree_hash(body.transactions) != header.transactions_root or not receipts_match(
+            body.receipts, header.receipts_root
+        ):
             problem = "they do not have the roots that the header of this block has"
             self._findings.add(table.name, (header.height,), problem)
         return body
+
+    def _refusals(self, height: int) -> Iterator[Refusal]:
+        """Yields the stored reasons of a block's rejections, and of the failures of its rules."""
+        for table, position in (
+            (schema.transactions.c, schema.transactions.c.failed_operation),
+            (schema.firings.c, schema.firings.c.position),
+        ):
+            query = select(table.transaction_index, table.code, position, table.detail)
+            query = query.where(table.height == height, table.code.is_not(None))
+            for index, code, failed, detail in self._connection.execute(query):
+                yield Refusal(index, code, failed, "", detail or "")
 
     def _note_expected(self) -> None:
         rows, note = self._rows, self._findings.note_rows
@@ -215,6 +221,7 @@ class _History:
         note(schema.transactions, rows.transactions, stored=False)
         note(schema.updates, rows.updates, stored=False)
         note(schema.samples, rows.samples, stored=False)
+        note(schema.firings, rows.firings, stored=False)
         changes = map(_with_value_apart, self._changes.rows.values())
         self._findings.note_rows_with_values(schema.changes, changes, stored=False)
         self._counts["transaction_count"] += len(rows.transactions)

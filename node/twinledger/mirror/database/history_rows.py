@@ -1,17 +1,20 @@
-"""Derives the rows of `blocks`, `transactions`, `updates` and `samples`. It is pure."""
+"""Derives the rows of `blocks`, `transactions`, `updates`, `samples` and `firings`. It is pure."""
 
+from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.receipt import Receipt, Refusal, stored_detail
+from twinledger.ledger.receipt import Receipt, Refusal, firings, stored_detail
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import sample_columns
+from twinledger.twins.effects import applied_operations
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.operations.telemetry import Record
+from twinledger.twins.rules.records import split_version_name
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 
@@ -39,6 +42,7 @@ class HistoryRows:
     transactions: list[Values] = field(default_factory=list)
     updates: list[Values] = field(default_factory=list)
     samples: list[Values] = field(default_factory=list)
+    firings: list[Values] = field(default_factory=list)
 
     def add(self, block: CertifiedBlock) -> list[Update] | None:
         """Adds a block's rows. Returns its updates, or None if its body was pruned.
@@ -63,7 +67,9 @@ class HistoryRows:
     def _add_body(self, height: int, time_us: int, body: Body) -> tuple[list[Update], int]:
         if len(body.transactions) != len(body.receipts):
             raise LedgerError(Code.MALFORMED, f"block {height} lacks receipts or transactions")
-        refusals = {refusal.index: refusal for refusal in body.refusals}
+        refusals: defaultdict[int, list[Refusal]] = defaultdict(list)
+        for each in body.refusals:
+            refusals[each.index].append(each)
         updates: list[Update] = []
         rejected = 0
         for index, (raw, encoded) in enumerate(zip(body.transactions, body.receipts, strict=True)):
@@ -76,22 +82,26 @@ class HistoryRows:
                 authors = " ".join([author.identity for author in content.authors])
                 source = (authors, time_us, height, index, transaction_id)
                 updates += self._add_updates(content, receipt, source)
+                if len(receipt.events) > len(content.operations):
+                    self._add_firings(receipt, refusals[index], (height, index), time_us)
             refusal = None
             if not receipt.committed:
                 rejected += 1
-                refusal = refusals.get(index)
+                refusal = next(iter(refusals[index]), None)
             summary = (height, index, transaction_id, authors, receipt.outcome.value)
             self.transactions.append((*summary, raw, encoded, *_refusal_columns(refusal)))
         return updates, rejected
 
     def _add_updates(self, body: TransactionBody, receipt: Receipt, source: Values) -> list[Update]:
-        authors, block_time_us, height, index, _ = source
+        signers, block_time_us, height, index, _ = source
         updates = []
-        for number, event in enumerate(receipt.events):
+        for number, event, message, by, _ in applied_operations(
+            receipt, body.operations, [signers]
+        ):
             if not event.version:  # only twins have versions
                 continue
-            operation = read_operation(body.operations[number], WIDEST_LIMITS).value
-            observed_us = operation.observed_at_us
+            operation = read_operation(message, WIDEST_LIMITS).value
+            authors, observed_us = by[0], operation.observed_at_us
             key = (event.subject, event.version)
             self.updates.append(
                 (*key, event.kind.value, height, index, number, authors, observed_us, block_time_us)
@@ -101,6 +111,18 @@ class HistoryRows:
             if type(operation) is Record:
                 self._add_samples(operation, event.version, height)
         return updates
+
+    def _add_firings(
+        self, receipt: Receipt, refusals: list[Refusal], transaction: Values, time_us: int
+    ) -> None:
+        self.firings += [
+            (
+                *(*transaction, each.position, *split_version_name(each.rule), each.twin_id),
+                *(each.failed, len(each.events), time_us),
+                *(stored_detail(each.code) or None, stored_detail(each.detail) or None),
+            )
+            for each in firings(receipt.events, refusals)
+        ]
 
     def _add_samples(self, record: Record, version: int, height: int) -> None:
         twin_id, first = record.twin_id, 0

@@ -27,7 +27,7 @@ from sqlalchemy import (
     true,
 )
 
-VERSION: Final = 1
+VERSION: Final = 2
 """Raise it with every change of the tables."""
 
 TEXT_PREFIX: Final = 64
@@ -175,6 +175,23 @@ models: Final = _table(
     _required("json", Text),
     *_origin(),
 )
+# Rules that act on twins. The table `rules` has access rules.
+twin_rules: Final = _table(
+    "twin_rules", _key("rule"), _required("latest", BigInteger), _required("withdrawn", BigInteger)
+)
+rule_versions: Final = _table(
+    "rule_versions",
+    _key("rule"),
+    _key("version", BigInteger),
+    _required("kind"),
+    _required("scope"),
+    _required("text", Text),
+    *_origin(),
+)
+rule_inputs: Final = _table("rule_inputs", _key("rule"), _key("version", BigInteger), _key("path"))
+rule_acceptances: Final = _table(
+    "rule_acceptances", _key("rule"), _key("member"), _required("version", BigInteger), *_origin()
+)
 members: Final = _table("members", _key("name"), _required("admins"), _required("json", Text))
 removed_members: Final = _table("removed_members", _key("name"), _required("height", BigInteger))
 nodes: Final = _table(
@@ -295,6 +312,23 @@ samples: Final = _table(
     *_value(),  # a double has only `number`, which is exact
     _required("height", BigInteger),
 )
+firings: Final = _table(
+    "firings",
+    _key("height", BigInteger),
+    _key("transaction_index", Integer),
+    _key("position", Integer),  # among the receipt's events; its effects follow
+    _required("rule"),
+    _required("version", BigInteger),
+    _required("twin_id"),
+    _required("failed", Boolean),
+    _required("effects", Integer),
+    _required("block_time_us", BigInteger),
+    # Why it failed: the node's word, which no hash covers.
+    Column("code", _NAME),
+    Column("detail", Text),
+    Index("firings_by_rule", "rule", "height", "transaction_index", "position"),
+    Index("firings_by_twin", "twin_id", "height", "transaction_index", "position"),
+)
 subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level headers
     "subtrees",
     _key("level", Integer),
@@ -306,5 +340,6 @@ subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level 
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
+    *(twin_rules, rule_versions, rule_inputs, rule_acceptances),
 )
-HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples, subtrees)
+HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples, firings, subtrees)

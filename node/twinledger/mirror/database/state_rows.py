@@ -31,6 +31,8 @@ from twinledger.twins.records import (
     TwinRecord,
     relationship_origin,
 )
+from twinledger.twins.rules import records as rule_records
+from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
 from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 
@@ -131,6 +133,32 @@ def _model(_key: Values, raw: bytes) -> list[Values]:
     return [(name, " ".join(model.extends), definition, *origin_columns(record.origin))]
 
 
+def _rule_head(_key: Values, raw: bytes) -> list[Values]:
+    head = rule_records.RuleHead.decode(raw)
+    return [(head.latest, head.withdrawn)]
+
+
+def _rule_version(_key: Values, raw: bytes) -> list[Values]:
+    record = rule_records.RuleVersion.decode(raw)
+    rule = record.definition
+    text = storable(print_rule(rule.to_message()))
+    return [(rule.kind.value, rule.scope, text, *origin_columns(record.origin))]
+
+
+def _rule_inputs(_key: Values, raw: bytes) -> list[Values]:
+    return [(path,) for path in rule_records.RuleVersion.decode(raw).definition.paths]
+
+
+def _acceptance_key(name: str) -> Values:
+    rule, _, member = name.rpartition("/")
+    return rule, member
+
+
+def _acceptance(_key: Values, raw: bytes) -> list[Values]:
+    acceptance = rule_records.Acceptance.decode(raw)
+    return [(acceptance.version, *origin_columns(acceptance.origin))]
+
+
 def _members(_key: Values, raw: bytes) -> list[Values]:
     return [
         (member.name, " ".join(map(member.identity, member.admins)), json_text(to_json(member)))
@@ -186,6 +214,12 @@ PROJECTIONS: Final = {
     TOTALS: (Projection(schema.totals, _totals_key, _totals),),
     POLICIES: (Projection(schema.rules, _whole, _rules),),
     MODELS: (Projection(schema.models, _whole, _model),),
+    rule_records.RULES: (Projection(schema.twin_rules, _whole, _rule_head),),
+    rule_records.VERSIONS: (
+        Projection(schema.rule_versions, rule_records.split_version_name, _rule_version),
+        Projection(schema.rule_inputs, rule_records.split_version_name, _rule_inputs),
+    ),
+    rule_records.ACCEPTANCES: (Projection(schema.rule_acceptances, _acceptance_key, _acceptance),),
     CONSORTIUM_KEY: (
         Projection(schema.members, lambda _: (), _members),
         Projection(schema.nodes, lambda _: (), _nodes),

@@ -18,9 +18,10 @@ from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.transaction import author_names
+from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
@@ -115,8 +116,10 @@ def require_outcome(header: BlockHeader, row: Row[Any], claim: claims.Transactio
 def _require_transaction(signed: bytes, raw_receipt: bytes, row: Row[Any]) -> None:
     subject = f"transaction {row.transaction_index} of block {row.height}"
     receipt = Receipt.decode(raw_receipt)
-    stored = (row.signed, row.receipt, row.outcome)
-    require_equal((signed, raw_receipt, receipt.outcome), stored, subject)
+    stored = (row.signed, row.outcome)
+    require_equal((signed, receipt.outcome), stored, subject)
+    # A proof may have only the leaf, whose ids pin the stored effects.
+    require_equal(True, receipts_match([row.receipt], tree_hash([receipt.leaf()])), subject)
     if receipt.consumed:  # otherwise the bytes may be anything
         proven = (receipt.transaction_id.hex(), " ".join(author_names(signed)))
         require_equal(proven, (row.transaction_id, row.authors), subject)

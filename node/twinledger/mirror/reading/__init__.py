@@ -7,6 +7,6 @@ Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
 * the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
-  `chain`, `consortium` and `overview`;
+  `chain`, `consortium`, `overview`, and `rules` with `past_values`;
 * `sql`, from which the questions about twins are built.
 """

@@ -13,7 +13,7 @@ from twinledger.client.records.chain import body_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Event, Outcome, Receipt
+from twinledger.ledger.receipt import Event, EventKind, Firing, Outcome, Receipt, Refusal, firings
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
@@ -54,7 +54,8 @@ class Transaction:
         operations: As they were signed. Empty if the bytes are malformed. They and `authors` are
             empty for a reader who neither signed nor reads all: a node gives it only the receipt.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
-        events: Its effects, one for each operation.
+        events: One for each operation, then those of the rules that it set off.
+        firings: Those rules. Only those who read everything get the particulars of a failure.
     """
 
     transaction_id: bytes
@@ -68,6 +69,7 @@ class Transaction:
     operations: tuple[Operation, ...]
     sentences: tuple[str, ...]
     events: tuple[Event, ...]
+    firings: tuple[Firing, ...]
 
 
 def blocks(view: View, *, limit: int = 100, after: str | None = None) -> Page[BlockSummary]:
@@ -175,4 +177,19 @@ def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
         operations=operations,
         sentences=tuple(describe(each, done=receipt.committed) for each in operations),
         events=receipt.events,
+        firings=tuple(firings(receipt.events, _failures(view, row, receipt))),
     )
+
+
+def _failures(view: View, row: Row[Any], receipt: Receipt) -> list[Refusal]:
+    """Returns the reasons why rules failed after a transaction."""
+    if all(event.kind is not EventKind.RULE_FAILED for event in receipt.events):
+        return []
+    table, index = schema.firings.c, row.transaction_index
+    query = select(table.code, table.position, table.detail).where(table.code.is_not(None))
+    return [
+        Refusal(index, code, position, "", (detail or "") if view.visibility.whole else "")
+        for code, position, detail in view.rows(
+            query.where(table.height == row.height, table.transaction_index == index)
+        )
+    ]

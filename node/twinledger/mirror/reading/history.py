@@ -37,7 +37,7 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 WATCHED_MAX: Final = 100
 BYTES_MAX: Final = 4 << 20
-"""An answer ends with the transaction that takes it past so many signed bytes."""
+"""An answer ends with the transaction that takes it past so many bytes, with its receipt."""
 BLOCKS_EXAMINED: Final = 1_000
 """The most blocks in which one question looks for updates of any twin."""
 
@@ -112,7 +112,7 @@ def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
         query = query.where(_UPDATES.height > view.height - BLOCKS_EXAMINED)
     newest = query.order_by(*(column.desc() for column in _POSITION))
     rows = view.rows(newest.limit(limit if view.visibility.whole else PAGE_MAX))
-    updates = map(TwinUpdate.from_message, islice(_disclosed(view, _read(view, rows)), limit))
+    updates = map(TwinUpdate.from_message, islice(disclosed(view, _read(view, rows)), limit))
     return tuple(_entries(view, TwinId(each.twin_id), [each])[0] for each in updates)
 
 
@@ -149,7 +149,7 @@ def updates_after(
     messages = [*_read(view, rows)]
     if len(messages) < len(rows):
         end = _cursor_of(rows[len(messages) - 1])
-    updates = updates_of_block([*_disclosed(view, messages)], cursor)
+    updates = updates_of_block([*disclosed(view, messages)], cursor)
     return UpdateBatch(tuple(updates), end, complete=end == newest)
 
 
@@ -200,7 +200,7 @@ def _read(view: View, locations: Iterable[Row[Any]]) -> Iterator[pb.TwinUpdate]:
         header, signed, receipt = view.connection.execute(
             query, {"height": height, "index": index}
         ).one()
-        read_bytes += len(signed)
+        read_bytes += len(signed) + len(receipt)
         updates = updates_of(BlockHeader.decode(header), [signed], [receipt])
         by_operation = {update.operation_index: update for update in updates}
         for location in group:
@@ -209,7 +209,7 @@ def _read(view: View, locations: Iterable[Row[Any]]) -> Iterator[pb.TwinUpdate]:
             yield update
 
 
-def _disclosed(view: View, updates: Iterable[pb.TwinUpdate]) -> Iterator[pb.TwinUpdate]:
+def disclosed(view: View, updates: Iterable[pb.TwinUpdate]) -> Iterator[pb.TwinUpdate]:
     """Yields the updates of which the reader may read anything, redacted."""
     visibility = view.visibility
     for update in updates:

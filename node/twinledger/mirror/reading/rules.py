@@ -1,16 +1,52 @@
 """The rules that act on twins: their versions, who accepted them, and when and why they fired.
 
-Rules and acceptances are public, except that a twin's id is given only to those who see the twin.
+Rules and acceptances are public, and always those of the newest height. A firing says something
+about the values that its rule read, so it is only for those who may read all of them.
 """
 
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from functools import cache, partial
+from typing import Any, Final, cast
+
+from sqlalchemy import BigInteger, Row, Select, literal, or_, select, tuple_
 
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.past_values import UNKNOWN, keys_holding, read_path, value_at
+from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import describe
+from twinledger.queries.updates import updates_of
+from twinledger.twins.rules import records
+from twinledger.twins.rules.definitions import (
+    Definition,
+    RuleKind,
+    model_scope,
+    rule_name,
+    twin_scope,
+)
+from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.rules.printing import print_expression
+from twinledger.v1 import twin_service_pb2 as pb
+
+PAGE_MAX: Final = 100
+VERSIONS_LISTED: Final = 100
+
+_HEADS: Final = schema.twin_rules.c
+_VERSIONS: Final = schema.rule_versions.c
+_ACCEPTANCES: Final = schema.rule_acceptances.c
+_FIRINGS: Final = schema.firings.c
+_POSITION: Final = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +112,14 @@ class RuleInput:
     has_value: bool = False
     known: bool = True
 
+    @classmethod
+    def of(cls, key: str, before: object, after: object) -> "RuleInput":
+        """Returns the input with two values, each of which may be MISSING or UNKNOWN."""
+        if before is UNKNOWN or after is UNKNOWN:
+            return cls(key, known=False)
+        old, new = (cast("CanonicalValue", None if x is MISSING else x) for x in (before, after))
+        return cls(key, old, new, before is not MISSING, after is not MISSING)
+
     def to_json(self) -> Any:
         """Returns its JSON form, in which the values keep their types."""
         return record_to_json(
@@ -92,7 +136,7 @@ class FiringEffect:
 
 
 @dataclass(frozen=True, slots=True)
-class Firing:
+class ExplainedFiring:
     """One time that a rule acted on a twin, or failed to.
 
     Attributes:
@@ -100,7 +144,8 @@ class Firing:
         failed: Whether it failed, and so had no effect.
         time_us: The time of the cause: the latest own time among the inputs that changed.
         transaction_id: The transaction that caused it.
-        authors: That transaction's authors.
+        authors: That transaction's authors; none if the reader may read nothing that they did to
+            the twin.
         effects: The updates that it made, as far as the reader may read them.
         code: The node's reason for a failure, which no proof covers; else None.
         detail: The particulars of a failure, only for those who read everything; else empty.
@@ -127,17 +172,91 @@ class Firing:
 
 def page(view: View, *, limit: int = 100, after: str | None = None) -> Page[RuleSummary]:
     """Returns rules by name, as they are now."""
-    raise NotImplementedError
+    check_limit(limit, PAGE_MAX)
+    paging = Paging.resume(view, after, "rules", str)
+    (previous,) = paging.position or ("",)
+    query = select(schema.twin_rules).where(_HEADS.rule > previous).order_by(_HEADS.rule)
+    heads, last = split(view.rows(query.limit(limit + 1)), limit, lambda head: [head.rule])
+    return paging.page([_summary(view, head, 1) for head in heads], last)
 
 
 def get(view: View, name: str) -> RuleSummary:
-    """Returns a rule with its newest 100 versions and all accepted ones. Raises RULE_NOT_FOUND."""
-    raise NotImplementedError
+    """Returns a rule with its newest and all accepted versions, or raises UNKNOWN_RULE."""
+    return _summary(view, _head(view, name), VERSIONS_LISTED)
 
 
 def binding(view: View, twin_id: str) -> tuple[RuleVersion, ...]:
-    """Returns the versions that bind a twin now, in the order of execution."""
-    raise NotImplementedError
+    """Returns the versions that bind a twin now: those for its model, then its own, by name."""
+    twin = view.twin(twin_id)
+    scopes = () if twin.retired else (model_scope(twin.model), twin_scope(twin_id))
+    accepted = [
+        records.split_version_name(name)
+        for scope in scopes
+        for name in records.load_binding(view.state, twin.owner, scope)
+    ]
+    return tuple(
+        version
+        for rule, number in accepted
+        for version in _summary(view, _head(view, rule), 0).versions
+        if version.version == number and version.state == "active"
+    )
+
+
+def _head(view: View, name: str) -> Row[Any]:
+    head: Row[Any] | None = view.row(select(schema.twin_rules).filter_by(rule=rule_name(name)))
+    if head is None:
+        raise LedgerError(Code.UNKNOWN_RULE, name)
+    return head
+
+
+def _summary(view: View, head: Row[Any], newest: int) -> RuleSummary:
+    """Returns a rule with so many of its newest versions, and those that members have accepted."""
+    member, removed = head.rule.partition("/")[0], select(schema.removed_members.c.name)
+    acceptances = view.rows(
+        select(_ACCEPTANCES.member, _ACCEPTANCES.version)
+        .where(_ACCEPTANCES.rule == head.rule, _ACCEPTANCES.member.not_in(removed))
+        .order_by(_ACCEPTANCES.member)
+    )
+    withdrawn = head.latest if view.row(removed.filter_by(name=member)) else head.withdrawn
+    chosen = or_(
+        _VERSIONS.version > head.latest - newest,
+        _VERSIONS.version.in_([each.version for each in acceptances]),
+    )
+    query = select(schema.rule_versions).where(_VERSIONS.rule == head.rule, chosen)
+    versions = [
+        _version(row, None if row.version <= withdrawn else acceptances)
+        for row in view.rows(query.order_by(_VERSIONS.version.desc()))
+    ]
+    return RuleSummary(head.rule, member, tuple(versions))
+
+
+def _version(row: Row[Any], acceptances: Sequence[Row[Any]] | None) -> RuleVersion:
+    """Returns a row of `rule_versions`; `acceptances` is None if it is disabled."""
+    members = tuple(each.member for each in acceptances or () if each.version == row.version)
+    sort, _, subject = row.scope.partition("/")
+    return RuleVersion(
+        id=records.version_name(row.rule, row.version),
+        version=row.version,
+        kind=row.kind,
+        model=subject if sort == "model" else None,
+        twin_id=subject if sort == "twin" else None,
+        text=row.text,
+        state="disabled" if acceptances is None else "active" if members else "added",
+        accepted_by=members,
+        authors=tuple(row.authors.split()),
+        height=row.height,
+        block_time_us=row.block_time_us,
+        transaction_id=bytes.fromhex(row.transaction_id),
+    )
+
+
+def definitions(view: View) -> Callable[[str], Definition]:
+    """Returns a function from a version's name to its definition, which decodes each only once."""
+    return cache(
+        lambda name: (
+            records.RuleVersion.decode(view.state.get(records.version_key(name)) or b"").definition
+        )
+    )
 
 
 def firings(
@@ -145,8 +264,139 @@ def firings(
     *,
     rule: str | None = None,
     twin_id: str | None = None,
+    transaction_id: bytes | None = None,
     limit: int = 20,
     after: str | None = None,
-) -> Page[Firing]:
-    """Returns firings and failures, the newest first: all, or those of a rule, a twin or both."""
-    raise NotImplementedError
+) -> Page[ExplainedFiring]:
+    """Returns firings and failures, the newest first. A page can be short although more follow.
+
+    Args:
+        view: The view.
+        rule: If given, only those of this rule's versions.
+        twin_id: If given, only those that this twin caused.
+        transaction_id: If given, only those that this transaction caused.
+        limit: The size of the page.
+        after: The previous page's `next`.
+
+    Raises:
+        LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_CURSOR or BAD_REQUEST.
+    """
+    check_limit(limit, PAGE_MAX)
+    paging = Paging.resume(view, after, ("firings", rule, twin_id, transaction_id), int, int, int)
+    query = _readable_firings(paging.view)
+    if rule is not None:
+        query = query.where(_FIRINGS.rule == _head(view, rule).rule)
+    if twin_id is not None:
+        query = query.where(_FIRINGS.twin_id == view.twin(twin_id).twin_id)
+    if transaction_id is not None:
+        table = schema.transactions.c
+        cause = select(table.height, table.transaction_index)
+        cause = cause.where(table.transaction_id == transaction_id.hex())
+        query = query.where(tuple_(*_POSITION[:2]).in_(cause))
+    if paging.position:
+        start = tuple_(*(literal(each, BigInteger) for each in paging.position))
+        query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
+    rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
+    explained = [*_explained(view, rows[:limit])]
+    _, last = split(rows, len(explained) or 1, lambda row: row[: len(_POSITION)])
+    return paging.page(explained, last)
+
+
+def _readable_firings(view: View) -> Select[Any]:
+    query = select(schema.firings).where(_FIRINGS.height <= view.height)
+    if view.visibility.whole:
+        return query
+    inputs = schema.rule_inputs.c
+    hidden = select(inputs.path).where(
+        inputs.rule == _FIRINGS.rule,
+        inputs.version == _FIRINGS.version,
+        ~rights.reads(view, _FIRINGS.twin_id, inputs.path),
+    )
+    return query.where(rights.sees(view, _FIRINGS.twin_id), ~hidden.exists())
+
+
+def _explained(view: View, rows: Sequence[Row[Any]]) -> Iterator[ExplainedFiring]:
+    """Yields rows of `firings` with their causes, until those exceed `history.BYTES_MAX`."""
+    definition_of, table, read_bytes = definitions(view), schema.transactions.c, 0
+    query = select(schema.blocks.c.header, table.signed, table.receipt, table.transaction_id)
+    query = query.where(schema.blocks.c.height == table.height)
+    position, updates, cause_id = None, list[pb.TwinUpdate](), b""
+    for row in rows:
+        if position != (row.height, row.transaction_index):
+            if read_bytes > history.BYTES_MAX:
+                return
+            position = row.height, row.transaction_index
+            cause = view.row(
+                query.where(table.height == row.height, table.transaction_index == position[1])
+            )
+            read_bytes += len(cause.signed) + len(cause.receipt)
+            header, cause_id = BlockHeader.decode(cause.header), bytes.fromhex(cause.transaction_id)
+            updates = [*updates_of(header, [cause.signed], [cause.receipt])]
+            for update in updates:
+                update.origin.cursor.index = row.transaction_index
+        yield _explain(view, row, cause_id, updates, definition_of)
+
+
+def _explain(
+    view: View,
+    row: Row[Any],
+    cause_id: bytes,
+    updates: Sequence[pb.TwinUpdate],
+    definition_of: Callable[[str], Definition],
+) -> ExplainedFiring:
+    definition = definition_of(records.version_name(row.rule, row.version))
+    rights.confirm(view, row.twin_id, definition.paths)
+    earlier = [u for u in updates if u.twin_id == row.twin_id and u.operation_index < row.position]
+    if definition.kind is RuleKind.WHEN:  # conditions do not see the effects of other `when`s
+        acted = (i for i, u in enumerate(earlier) if is_when(u.origin.authors[0], definition_of))
+        earlier = earlier[: next(acted, None)]
+    inputs, time_us = _inputs(view, row, definition, earlier[0].version - 1, earlier[-1].version)
+    signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
+    readable_cause = next(history.disclosed(view, signed), None)
+    effects = (u for u in updates if 0 < u.operation_index - row.position <= row.effects)
+    return ExplainedFiring(
+        rule=row.rule,
+        version=row.version,
+        twin_id=row.twin_id,
+        failed=row.failed,
+        time_us=time_us,
+        block_time_us=row.block_time_us,
+        height=row.height,
+        transaction_index=row.transaction_index,
+        transaction_id=cause_id,
+        authors=() if readable_cause is None else tuple(readable_cause.origin.authors),
+        effects=tuple(
+            FiringEffect(TwinUpdate.from_message(each), describe(each.operation, done=True))
+            for each in history.disclosed(view, effects)
+        ),
+        code=row.code,
+        detail=(row.detail or "") if view.visibility.whole else "",
+        condition=print_expression(definition.expression.to_message()),
+        inputs=inputs,
+    )
+
+
+def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
+    """Returns whether the author of an update is a rule of the kind `when`."""
+    return "@" in author and definition_of(author).kind is RuleKind.WHEN
+
+
+def _inputs(
+    view: View, firing: Row[Any], definition: Definition, first: int, last: int
+) -> tuple[tuple[RuleInput, ...], int]:
+    """Returns a rule's inputs after two versions of a twin, and the time of their change."""
+    twin_id, paths = TwinId(firing.twin_id), definition.expression.paths
+    past = cache(partial(value_at, view, twin_id, block_time_us=firing.block_time_us))
+
+    def value(version: int, key: str) -> object:
+        return past(key, version).value if view.visibility.reads(twin_id, key) else UNKNOWN
+
+    inputs = tuple(
+        RuleInput.of(path, *(read_path(path, partial(value, each)) for each in (first, last)))
+        for path in sorted(paths)
+    )
+    written = [
+        past(key, last) for key in keys_holding(paths) if view.visibility.reads(twin_id, key)
+    ]
+    times_us = [each.time_us for each in written if each.version > first]
+    return inputs, min(max(times_us, default=firing.block_time_us), firing.block_time_us)

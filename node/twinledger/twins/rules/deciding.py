@@ -10,6 +10,7 @@ from typing import Final, TypeAlias
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import EventKind
 from twinledger.twins.rules.evaluating import (
     MAX_STEPS,
     MISSING,
@@ -19,6 +20,16 @@ from twinledger.twins.rules.evaluating import (
     evaluate,
 )
 from twinledger.twins.rules.expressions import Node
+
+CAUSES: Final = frozenset(
+    {
+        EventKind.TWIN_CREATED,
+        EventKind.TWIN_UPDATED,
+        EventKind.TWIN_MIGRATED,
+        EventKind.SAMPLES_RECORDED,
+    }
+)
+"""The events after which a twin's rules run: all that can change what a rule reads."""
 
 Read: TypeAlias = Callable[[str], object]
 """Returns the value at a path of a twin, or `MISSING`."""

@@ -10,10 +10,12 @@ import jsonschema_rs
 import pytest
 
 from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from tests.unit.execution.ruling import adopted
 from twinledger.client import Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.mirror.api import routes
+from twinledger.rule_text import parse_rule
 
 MODEL = {
     "@context": "dtmi:dtdl:context;3",
@@ -22,6 +24,8 @@ MODEL = {
     "contents": [{"@type": "Property", "name": "open", "schema": "boolean"}],
 }
 DAY = "from=2025-01-01&to=2025-01-02"
+POSTED = {"check_rule", "try_rule"}
+RULE = 'rule low-flow for twin "pump-7" when telemetry.flow < 2 then raise low(1) send go within 1m'
 NO_JSON = {"stream_updates", "post_transaction"}
 
 
@@ -31,6 +35,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
     rig.ledger.models.add(MODEL)
     plan = rig.ledger.consortium().plan(ChangeRules((), (("max_operations", 999),)))
     rig.write(op.propose(plan.ground, plan.change))
+    rig.write(*adopted(parse_rule(RULE)))
     written = rig.write(
         op.create_twin("pump-7", set={"flow": 1.5, "raw": b"hi"}, desired={"at": Timestamp(1)}),
         op.create_twin("tank-1", model="dtmi:utility:Valve;1"),
@@ -62,6 +67,11 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "list_identities": ["/identities"],
         "list_proposals": ["/proposals"],
         "get_proposal": ["/proposals/1?proof=true"],
+        "list_rules": ["/rules"],
+        "get_rule": ["/rules/utility/low-flow"],
+        "list_firings": ["/firings?twin=pump-7"],
+        "check_rule": ["/rules/check"],
+        "try_rule": ["/rules/try?since=2025-01-01"],
         "list_models": ["/models"],
         "get_model": ["/models/dtmi:utility:Valve;1?proof=true"],
     }
@@ -88,9 +98,13 @@ def test_a_real_answer_of_every_route_has_exactly_the_described_fields(rig: Rig,
     for name, paths in addresses.items():
         schema = operations[name]["responses"]["200"]["content"]["application/json"]["schema"]
         validator = jsonschema_rs.Draft202012Validator(schema | components)
+        posted = {"method": "POST", "data": RULE, "headers": {"Content-Type": "text/plain"}}
+        options = posted if name in POSTED else {}
         for path in paths:
-            validator.validate(rig.get(path))
-            if (restricted_answer := rig.request(path, "d-guest")).ok:
+            answer = rig.request(path, None, **options)
+            assert answer.status_code == 200, answer.text
+            validator.validate(answer.json())
+            if (restricted_answer := rig.request(path, "d-guest", **options)).ok:
                 validator.validate(restricted_answer.json())
 
 

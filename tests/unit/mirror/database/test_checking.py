@@ -29,6 +29,7 @@ from twinledger.mirror.database.roots import tree_root
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 PUMP = "twin_id = 'pump'"
+ORIGIN = "'a/admin', NULL, 0, 1, 0, ''"
 TAMPERED = {
     # The table, a statement, and the key of a finding in that table.
     "mirror": ("UPDATE mirror SET update_count = 1", "update_count"),
@@ -39,6 +40,17 @@ TAMPERED = {
     "totals": ("UPDATE totals SET sum = 1", "pump mode day 1795305600000000"),
     "rules": ("UPDATE rules SET reads = FALSE", "pump member:maker  grant"),
     "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),
+    "twin_rules": ("INSERT INTO twin_rules VALUES ('a/b', 1, 0)", "a/b"),
+    "rule_versions": (
+        f"INSERT INTO rule_versions VALUES ('a/b', 1, 'when', 'twin/x', '', {ORIGIN})",
+        "a/b 1",
+    ),
+    "rule_inputs": ("INSERT INTO rule_inputs VALUES ('a/b', 1, 'reported/x')", "a/b 1 reported/x"),
+    "rule_acceptances": (f"INSERT INTO rule_acceptances VALUES ('a/b', 'c', 1, {ORIGIN})", "a/b c"),
+    "firings": (
+        "INSERT INTO firings VALUES (7, 0, 1, 'a/b', 1, 'pump', FALSE, 0, 0, NULL, NULL)",
+        "7 0 1",
+    ),
     "members": ("UPDATE members SET admins = 'maker/thief'", "maker"),
     "removed_members": ("INSERT INTO removed_members VALUES ('maker', 1)", "maker"),
     "nodes": ("UPDATE nodes SET voter = FALSE", "utility-1"),

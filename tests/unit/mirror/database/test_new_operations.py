@@ -16,6 +16,7 @@ NOT_IN_CHANGES = {
     "record",
     "send_command",
     "answer_command",
+    "raise_event",
 }
 """The kinds that change no property, no relationship and no field of the twin itself."""
 

@@ -1,0 +1,101 @@
+"""Routes for rules that act on twins. They are added, accepted and disabled by transactions."""
+
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Path, Query, Request, Response
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.api.answering import describe, json_answer, page_answer
+from twinledger.mirror.api.asking import After, Asker, Since, Until, read_body
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary
+from twinledger.mirror.trials import checking, replaying
+from twinledger.mirror.trials.answers import RuleCheck, Trial
+
+router: Final = APIRouter(tags=["Rules"])
+
+TEXT_BYTES_MAX: Final = 16 << 10
+_MEDIA_TYPE: Final = "text/plain"
+_EXAMPLE: Final = 'rule low-flow for twin "pump-7" when flow < 2 then raise low(flow)'
+_BODY: Final = {
+    "requestBody": {
+        "description": f"The rule's text in UTF-8, at most {TEXT_BYTES_MAX:,} bytes.",
+        "required": True,
+        "content": {_MEDIA_TYPE: {"schema": {"type": "string"}, "example": _EXAMPLE}},
+    }
+}
+
+_Limit = Annotated[int, Query(ge=1, description="The most entries.")]
+_Twin = Annotated[str | None, Query(description="Only this twin.")]
+
+
+@router.get("/rules", **describe(Page[RuleSummary]))
+async def list_rules(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+    """Returns rules by name, as they are now, each with its newest and its accepted versions."""
+    return await page_answer(asker.request, await asker.ask(rules.page, limit=limit, after=after))
+
+
+@router.get("/rules/{member}/{name}", **describe(RuleSummary))
+async def get_rule(
+    asker: Asker,
+    member: Annotated[str, Path(description="The member that added it.", examples=["utility"])],
+    name: Annotated[str, Path(description="Its name.", examples=["low-flow"])],
+) -> Response:
+    """Returns a rule's versions with their texts, and the members that accepted them."""
+    return await json_answer(await asker.ask(rules.get, f"{member}/{name}"))
+
+
+@router.get("/firings", **describe(Page[ExplainedFiring]))
+async def list_firings(
+    asker: Asker,
+    rule: Annotated[str | None, Query(description="Only this rule, as `member/name`.")] = None,
+    twin: _Twin = None,
+    limit: _Limit = 20,
+    after: After = None,
+) -> Response:
+    """Returns when and why rules fired or failed, the newest first.
+
+    You get those for which you may read every part of the twin that the rule reads.
+    """
+    page = await asker.ask(rules.firings, rule=rule, twin_id=twin, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.post("/rules/check", **describe(RuleCheck), openapi_extra=_BODY)
+async def check_rule(asker: Asker) -> Response:
+    """Checks a rule's text against its model, and explains it. Nothing is written."""
+    return await json_answer(await asker.ask(checking.check, await _text(asker.request)))
+
+
+@router.post("/rules/try", **describe(Trial), openapi_extra=_BODY)
+async def try_rule(
+    asker: Asker,
+    since: Since,
+    until: Until = None,
+    twin: _Twin = None,
+    each_sample: Annotated[
+        bool, Query(description="Replay each sample of a batch as a transaction of its own.")
+    ] = False,
+    limit: _Limit = 100,
+) -> Response:
+    """Replays history, and returns what a rule would have done. Nothing is written."""
+    trial = await asker.ask(
+        replaying.try_rule,
+        await _text(asker.request),
+        since_us=time_of("since", since) or 0,
+        until_us=time_of("until", until),
+        twin_id=twin,
+        each_sample=each_sample,
+        limit=limit,
+    )
+    return await json_answer(trial)
+
+
+async def _text(request: Request) -> str:
+    _, content = await read_body(request, {_MEDIA_TYPE: TEXT_BYTES_MAX})
+    try:
+        return content.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise LedgerError(Code.BAD_REQUEST, "its body is not UTF-8") from None

@@ -1,0 +1,108 @@
+"""One twin's properties and latest samples as they were at a version. It ignores rights."""
+
+from collections.abc import Callable, Iterable
+from enum import Enum
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Row, select
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql.lookups import clamped
+from twinledger.mirror.reading.view import View
+from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
+from twinledger.twins.rules.deciding import entry_at, leaf_keys
+from twinledger.twins.rules.evaluating import MISSING
+
+
+class _Unknown(Enum):
+    UNKNOWN = "unknown"
+
+
+UNKNOWN: Final = _Unknown.UNKNOWN
+"""Stands for a value that is too large for the question, or that only a pruned block has."""
+
+_CHANGES: Final = schema.changes.c
+_SAMPLES: Final = schema.samples.c
+_UPDATES: Final = schema.updates.c
+CHANGE_COLUMNS: Final = (
+    *(_CHANGES.key, _CHANGES.version, _CHANGES.time_us, _CHANGES.removed),
+    large_values.small(_CHANGES.json).label("json"),
+    large_values.length(_CHANGES.json).label("large"),
+)
+"""The columns of `changes` that `changed_value` needs."""
+
+
+class PastValue(NamedTuple):
+    """A value, MISSING or UNKNOWN, with the version that wrote it and its effective time."""
+
+    value: object
+    version: int = 0
+    time_us: int = 0
+
+
+def keys_holding(paths: Iterable[str]) -> list[str]:
+    """Returns the properties and series that could hold some paths, which may lead into maps."""
+    return sorted({key for path in paths for key in leaf_keys(path)})
+
+
+def holder_of(path: str, value_of: Callable[[str], object]) -> str:
+    """Returns the key that holds a path, given each key's value; empty if none does."""
+    if value_of(path) is not MISSING:
+        return path
+    return next((key for key in leaf_keys(path)[1:] if value_of(key) is not MISSING), "")
+
+
+def read_path(path: str, value_of: Callable[[str], object]) -> object:
+    """Returns the value at a path as a rule reads it, or MISSING or UNKNOWN."""
+    key = holder_of(path, value_of)
+    value = value_of(key) if key else MISSING
+    return value if value is UNKNOWN else entry_at(value, key, path)
+
+
+def value_at(
+    view: View, twin_id: str, key: str, version: int, block_time_us: int = INT_MAX
+) -> PastValue:
+    """Returns a key's value after a version. Knowing that version's time saves work for series."""
+    if not is_series(key):
+        changes = select(*CHANGE_COLUMNS).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
+        changes = changes.where(_CHANGES.version <= version).order_by(_CHANGES.version.desc())
+        if row := view.row(changes.limit(1)):
+            return PastValue(changed_value(view, twin_id, row), row.version, row.time_us)
+    elif row := view.row(
+        select(_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.number, _SAMPLES.json)
+        .where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == key.removeprefix(SERIES_PREFIX))
+        .where(_SAMPLES.version <= version)
+        .where(_SAMPLES.time_us <= clamped(block_time_us + SAMPLE_LEAD_US_MAX))
+        .order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc(), _SAMPLES.position.desc())
+        .limit(1)
+    ):
+        return PastValue(values.sample_of(row.number, row.json), row.version, row.time_us)
+    return PastValue(UNKNOWN if version and _may_be_pruned(view, twin_id, key) else MISSING)
+
+
+def changed_value(view: View, twin_id: str, change: Row[Any]) -> object:
+    """Returns the value in a row of `CHANGE_COLUMNS`, or MISSING or UNKNOWN."""
+    if change.removed:
+        return MISSING
+    if change.large and large_values.fits(view, change.large):
+        query = select(_CHANGES.json).filter_by(
+            twin_id=twin_id, key=change.key, version=change.version
+        )
+        return values.value_of(large_values.fetch(view, change.large, query))
+    return UNKNOWN if change.json is None else values.value_of(change.json)
+
+
+def _may_be_pruned(view: View, twin_id: str, key: str) -> bool:
+    """Returns whether a key that has no row may have got a value in a pruned block."""
+    if view.history_from <= 1:
+        return False
+    created = select(_UPDATES.height).filter_by(twin_id=twin_id, version=1)
+    if (view.scalar(created) or 0) >= view.history_from:
+        return False
+    if is_series(key):
+        name = key.removeprefix(SERIES_PREFIX)
+        return bool(view.row(select(schema.series.c.name).filter_by(twin_id=twin_id, name=name)))
+    return bool(view.row(select(_CHANGES.key).filter_by(twin_id=twin_id, key=key).limit(1)))

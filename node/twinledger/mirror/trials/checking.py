@@ -1,0 +1,74 @@
+"""Checks a rule's text against the models and the series that the mirror knows."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from sqlalchemy import select
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
+from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, parse_rule
+from twinledger.twins.models import read_model
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.printing import print_rule
+from twinledger.v1.model_pb2 import Model
+
+_MODELS_MAX: Final = 256
+_SERIES_MAX: Final = 1_000
+
+
+def check(view: View, text: str) -> RuleCheck:
+    """Returns a rule's problems, or its explanation. Raises TWIN_NOT_FOUND or MODEL_NOT_FOUND."""
+    try:
+        result = checked(view, text)
+    except InvalidRule as error:
+        return RuleCheck(False, "", (), (), _listed(error.problems), ())
+    return RuleCheck(
+        valid=not result.problems,
+        text="" if result.problems else print_rule(result.definition),
+        explanation=tuple(result.explanation),
+        types=tuple(TypedPart(part, str(kind)) for part, kind in result.types),
+        problems=_listed(result.problems),
+        warnings=_listed(result.warnings),
+    )
+
+
+def checked(view: View, text: str) -> Checked:
+    """Parses a rule and resolves its names, as the SDK does before it adds one.
+
+    Raises:
+        LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND or MODEL_NOT_FOUND.
+    """
+    definition = parse_rule(text)
+    twin_model, series = "", list[str]()
+    if definition.WhichOneof("scope") == "twin_id":
+        twin_model, name = view.twin(definition.twin_id).model, schema.series.c.name
+        query = select(name).where(
+            schema.series.c.twin_id == definition.twin_id,
+            rights.reads(view, schema.series.c.twin_id, SERIES_PREFIX + name),
+        )
+        series = [row.name for row in view.rows(query.order_by(name).limit(_SERIES_MAX))]
+    models = _with_needed(view, [*models_named(definition), twin_model])
+    return check_rule(text, models=models, twin_model=twin_model, series=series)
+
+
+def _with_needed(view: View, model_ids: Iterable[str]) -> dict[str, Model]:
+    """Returns the registered ones of some models, with all that they need."""
+    models: dict[str, Model] = {}
+    wanted = [each for each in model_ids if each.startswith(CHECKED_PREFIX)]
+    while wanted:
+        if (model_id := wanted.pop()) not in models:
+            if len(models) == _MODELS_MAX:
+                raise LedgerError(Code.ANSWER_TOO_LARGE, f"it needs over {_MODELS_MAX} models")
+            models[model_id] = consortium.model(view, model_id).model
+            wanted += read_model(models[model_id]).needs
+    return models
+
+
+def _listed(problems: Iterable[Problem]) -> tuple[RuleProblem, ...]:
+    return tuple(RuleProblem(each.line, each.column, each.message) for each in problems)

@@ -1,0 +1,221 @@
+"""Judges one twin's transactions by one rule, with the ledger's code for deciding and planning.
+
+It is pure, and keeps the values as they would have been: with the rule's own changes to the twin,
+and without the transactions that it would have rejected.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.values import from_wire
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.past_values import UNKNOWN, holder_of, read_path
+from twinledger.mirror.reading.rules import RuleInput
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.trials.answers import Verdict
+from twinledger.mirror.trials.timeline import Write
+from twinledger.twins import numbers
+from twinledger.twins.models import CompiledModel
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.rules import deciding, planning
+from twinledger.twins.rules.deciding import Budget
+from twinledger.twins.rules.definitions import Definition, RuleKind, model_scope
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
+
+_NEW_ID: Final = "x" * 12
+"""Stands for the digits in the id of a created twin, which nobody can know beforehand."""
+
+
+class Judgement(NamedTuple):
+    """What a rule would have done, with the operations that it planned or its reason."""
+
+    verdict: Verdict
+    operations: Sequence[Operation] = ()
+    reason: str = ""
+
+
+@dataclass(slots=True)
+class Counts:
+    """The figures of a trial, to which the judges of all its twins add."""
+
+    replayed: int = 0
+    in_dead_time: int = 0
+    undecided: int = 0
+    work: int = 0
+
+
+class _Values(dict[str, Write]):
+    """A twin's values by key; those that it lacks are absent or MISSING."""
+
+    def value(self, key: str) -> Any:
+        write = self.get(key)
+        return MISSING if write is None else write.value
+
+    def read(self, path: str) -> object:
+        return read_path(path, self.value)
+
+
+@dataclass(slots=True)
+class Judge:
+    """One rule and one twin.
+
+    Attributes:
+        period: Transactions whose own times lie outside it change the values, but are not judged.
+        find_model: Returns a registered model, or None for a free label.
+        related: Returns the target of the twin's only relationship of a name, or raises.
+        time_us: The time of the last transaction's cause.
+    """
+
+    definition: Definition
+    twin_id: str
+    period: Period
+    limits: Limits
+    counts: Counts
+    find_model: Callable[[str], CompiledModel | None]
+    related: Callable[[str], str]
+    time_us: int = 0
+    _values: _Values = field(default_factory=_Values)
+    _before: _Values = field(default_factory=_Values)
+    _after: _Values = field(default_factory=_Values)
+    _fired_us: int | None = None
+
+    def take(self, writes: Sequence[Write]) -> None:
+        """Changes the values without judging them."""
+        values = self._values = _Values(self._values)
+        for write in writes:
+            earlier = values.get(write.key)
+            if not is_series(write.key):
+                values[write.key] = write
+            elif earlier is None or write.time_us >= earlier.time_us:
+                values[write.key] = self._as_stored(write) if type(write.value) is int else write
+
+    def judge(
+        self, writes: Sequence[Write], own_time_us: int, block_time_us: int
+    ) -> Judgement | None:
+        """Takes a transaction's writes, and returns what the rule would have done after them."""
+        self._before = self._values
+        self.take(writes)
+        self._after = self._values
+        if not (self.period.from_us <= own_time_us < self.period.to_us and self._is_bound()):
+            return None
+        if any(each.value is UNKNOWN for v in (self._before, self._after) for each in v.values()):
+            self.counts.undecided += 1
+            return None
+        self.counts.replayed += 1
+        budget = Budget(self.limits.max_block_work // 2)
+        self.time_us = self._time_of_cause(writes, block_time_us)
+        try:
+            return self._decide(
+                planning.Cause(self.twin_id, self.time_us, block_time_us, self.limits, budget)
+            )
+        except EvaluationError as error:
+            return Judgement(Verdict.FAILED, reason=error.reason)
+        except LedgerError as error:
+            if error.code is not Code.RULE_TOO_COSTLY:
+                return Judgement(Verdict.FAILED, reason=error.summary)
+            self._values = self._before
+            return Judgement(Verdict.REJECTED, reason=error.summary)
+        finally:
+            self.counts.work += budget.used
+
+    def inputs(self) -> tuple[RuleInput, ...]:
+        """Returns the inputs of the last transaction that was judged."""
+        return tuple(
+            RuleInput.of(path, self._before.read(path), self._after.read(path))
+            for path in sorted(self.definition.expression.paths)
+        )
+
+    def _is_bound(self) -> bool:
+        scope = self.definition.scope
+        in_scope = scope.startswith("twin/") or scope == model_scope(self._values.value("model"))
+        return in_scope and self._values.value("retired") is False
+
+    def _as_stored(self, sample: Write) -> Write:
+        """Returns a sample that was signed as an int, which the ledger may have made a double."""
+        value: Any = sample.value
+        if model := self.find_model(str(self._values.value("model"))):
+            series = model.series_type(sample.key.removeprefix(SERIES_PREFIX))
+            return sample._replace(value=series.conform(value))
+        if type(self._values.value(sample.key)) is float:
+            return sample._replace(value=numbers.double_if_equal(value))
+        return sample
+
+    def _time_of_cause(self, writes: Sequence[Write], block_time_us: int) -> int:
+        written, times_us = {write.key for write in writes}, []
+        for path in self.definition.expression.paths:
+            key = holder_of(path, self._after.value)
+            if key in written:
+                times_us.append(self._after[key].time_us)
+            elif not key and holder_of(path, self._before.value):
+                times_us.append(block_time_us)
+        return deciding.time_of_cause(times_us, block_time_us)
+
+    def _decide(self, cause: planning.Cause) -> Judgement | None:
+        rule = self.definition
+        if rule.kind is RuleKind.WHEN:
+            return self._when(cause)
+        if rule.kind is RuleKind.DERIVE:
+            return self._derive(cause)
+        if deciding.holds(rule.expression, self._after.read, cause.block_time_us, cause.budget):
+            return None
+        if self._before.value("model") is not MISSING:  # else no later transaction could be judged
+            self._values = self._before
+        return Judgement(Verdict.REJECTED)
+
+    def _when(self, cause: planning.Cause) -> Judgement | None:
+        rule, now_us, budget = self.definition, cause.block_time_us, cause.budget
+        if not deciding.is_true(rule.expression, self._after.read, now_us, budget):
+            return None
+        existed = self._before.value("model") is not MISSING
+        if existed and deciding.holds(rule.expression, self._before.read, now_us, budget):
+            return None
+        if not deciding.dead_time_is_over(rule.dead_time_us, self._fired_us, cause.time_us):
+            self.counts.in_dead_time += 1
+            return None
+        operations = planning.plan_actions(
+            rule, cause, self._after.read, self.related, lambda _: f"{rule.name}-{_NEW_ID}"
+        )
+        self._apply(operations, cause)
+        self._fired_us = cause.time_us
+        return Judgement(Verdict.FIRED, operations)
+
+    def _derive(self, cause: planning.Cause) -> Judgement | None:
+        rule, failure = self.definition, None
+        value: Any = MISSING
+        try:
+            value = cause.budget.evaluate(rule.expression, self._after.read, cause.block_time_us)
+        except EvaluationError as error:
+            failure = None if error.missing else error.reason
+        operations = [planning.plan_derive(rule, value, cause)]
+        stored = self._after.value(rule.path)
+        if type(value) is int and type(stored) is float:
+            value = numbers.double_if_equal(value)
+        if value is stored or (MISSING not in (value, stored) and encode(value) == encode(stored)):
+            operations = []
+        self._apply(operations, cause)
+        if failure is not None:
+            return Judgement(Verdict.FAILED, operations, failure)
+        return Judgement(Verdict.DERIVED, operations) if operations else None
+
+    def _apply(self, operations: Sequence[Operation], cause: planning.Cause) -> None:
+        """Takes the changes to the twin itself; raises if an operation is malformed."""
+        for operation in operations:
+            cause.budget.charge(operation.ByteSize())
+            read_operation(operation, self.limits)
+        self.take(
+            [
+                Write(
+                    f"{'desired' if each.section == SECTION_DESIRED else 'reported'}/{each.path}",
+                    MISSING if each.delete else from_wire(each.set, self.limits),
+                    cause.time_us,
+                )
+                for operation in operations
+                if operation.update_twin.twin_id == self.twin_id
+                for each in operation.update_twin.changes
+            ]
+        )

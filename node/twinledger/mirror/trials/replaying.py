@@ -1,0 +1,309 @@
+"""Replays the history of a rule's twins, within a limit of work, and reports on it."""
+
+import heapq
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cache, partial
+from itertools import groupby
+from operator import attrgetter
+from typing import Any, Final
+
+from sqlalchemy import Row, select
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.roles import Role
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
+from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.past_values import keys_holding, value_at
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.trials.answers import Trial, TrialOutcome
+from twinledger.mirror.trials.checking import checked
+from twinledger.mirror.trials.judging import Counts, Judge, Judgement
+from twinledger.mirror.trials.timeline import TWIN_FIELDS, Timeline, Update, Write
+from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.phrases import moment, plural
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.models.records import find_model
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules.deciding import CAUSES
+from twinledger.twins.rules.definitions import Definition, read_definition
+from twinledger.twins.rules.printing import print_rule
+
+WORK_MAX: Final = 4_000_000
+"""The work of one trial. A step of an expression is 1."""
+_ROW_WORK: Final = 30
+_TWIN_WORK: Final = 5_000
+_KEY_WORK: Final = 500
+_SPARE_SECONDS: Final = 3.0
+"""A trial on a busy machine ends so long before its question's time limit."""
+
+
+def try_rule(
+    view: View,
+    text: str,
+    *,
+    since_us: int,
+    until_us: int | None = None,
+    twin_id: str | None = None,
+    each_sample: bool = False,
+    limit: int = 100,
+) -> Trial:
+    """Returns what a rule would have done, had it bound its twins during a period.
+
+    Args:
+        view: The view.
+        text: The rule's text.
+        since_us: The beginning, by the own times of samples and devices, else by block times.
+        until_us: The end by the same clock, which is excluded.
+        twin_id: If given, only this one of the rule's twins.
+        each_sample: Whether the samples of a batch are replayed one by one.
+        limit: The most outcomes to list.
+
+    Raises:
+        LedgerError: INVALID_RULE, TWIN_NOT_FOUND, MODEL_NOT_FOUND or BAD_REQUEST.
+    """
+    check_limit(limit)
+    if until_us is not None and until_us < since_us:
+        raise LedgerError(Code.BAD_REQUEST, "since is later than until")
+    result = checked(view, text)
+    result.require_valid()
+    definition = read_definition(result.definition)
+    replay = _Replay(view, definition, Period.of(since_us, until_us), each_sample, limit)
+    for each in _twin_ids(view, definition, twin_id):
+        if not replay.add_twin(view.twin(each)):
+            break
+    return Trial(
+        text=print_rule(result.definition),
+        kind=definition.kind.value,
+        since_us=since_us,
+        until_us=until_us,
+        each_sample=each_sample,
+        twins=replay.twins,
+        replayed=replay.counts.replayed,
+        unseen_samples=replay.unseen_samples,
+        in_dead_time=replay.counts.in_dead_time,
+        count=replay.count,
+        failures=replay.failures,
+        outcomes=tuple(replay.outcomes),
+        complete=not [*replay.gaps()],
+        notes=(*replay.remarks(), *replay.gaps()),
+        height=view.height,
+    )
+
+
+def _twin_ids(view: View, definition: Definition, only: str | None) -> Sequence[str]:
+    """Returns the visible twins in a rule's scope; more than a trial has work for are left out."""
+    sort, _, subject = definition.scope.partition("/")
+    if only is not None:
+        if subject != (view.twin(only).twin_id if sort == "twin" else view.twin(only).model):
+            raise LedgerError(Code.BAD_REQUEST, f"the rule is for the {sort} {subject}, not {only}")
+        return [only]
+    if sort == "twin":
+        return [subject]
+    twin_id = schema.twins.c.twin_id
+    query = select(twin_id).where(schema.twins.c.model == subject, rights.sees(view, twin_id))
+    query = query.order_by(twin_id).limit(WORK_MAX // _TWIN_WORK + 1)
+    return [row.twin_id for row in view.rows(query)]
+
+
+class _Replay:
+    """One trial while it runs."""
+
+    def __init__(
+        self, view: View, definition: Definition, period: Period, each_sample: bool, limit: int
+    ) -> None:
+        self.counts = Counts()
+        self.outcomes: list[TrialOutcome] = []
+        self.twins = self.count = self.failures = self.unseen_samples = 0
+        self._view = view
+        self._definition = definition
+        self._period = period
+        self._each_sample = each_sample
+        self._limit = limit
+        self._limits = load_consortium(view.state).limits
+        self._find_model = cache(partial(find_model, view.state))
+        self._definition_of = rules.definitions(view)
+        self._deadline = view.connection.get_execution_options().get("deadline") or INT_MAX
+        self._hidden = self._closed_to_rule = 0
+        self._cut_at = ""
+
+    def add_twin(self, twin: TwinRecord) -> bool:
+        """Replays a twin. Returns False if the work ran out."""
+        view, twin_id, paths = self._view, twin.twin_id, self._definition.paths
+        self.counts.work += _TWIN_WORK
+        if self._is_spent():
+            self._cut_at = f"before {twin_id}"
+            return False
+        if not all(view.visibility.reads(twin_id, path) for path in paths):
+            self._hidden += 1
+            return True
+        self.twins += 1
+        self._closed_to_rule += not self._rule_reads(twin)
+        keys = [key for key in keys_holding(paths) if view.visibility.reads(twin_id, key)]
+        self.counts.work += _KEY_WORK * len(keys)
+        timeline = Timeline(view, twin_id, keys, view.visibility.reads_all_of(twin_id))
+        if versions := timeline.versions(self._period):
+            self._replay(timeline, versions)
+        return not self._cut_at
+
+    def _replay(self, timeline: Timeline, versions: range) -> None:
+        view, twin_id = self._view, timeline.twin_id
+        related = cache(partial(_only_target, view, twin_id))
+        judge = Judge(
+            *(self._definition, twin_id, self._period, self._limits, self.counts),
+            *(self._find_model, related),
+        )
+        derived = [p for p in [self._definition.path] if p and view.visibility.reads(twin_id, p)]
+        for key in (*TWIN_FIELDS, *timeline.keys, *derived):
+            value, _, time_us = value_at(view, twin_id, key, versions.start - 1)
+            judge.take([Write(key, value, time_us)])
+        rows_max = max(0, WORK_MAX - self.counts.work) // _ROW_WORK
+        ended = True
+        for transaction in timeline.transactions(versions, rows_max):
+            if not (ended := self._judge_transaction(judge, transaction)):
+                break
+        self.counts.work += _ROW_WORK * timeline.rows_read
+        if timeline.cut_short or not ended:
+            reached = f", after {moment(judge.time_us)}" if judge.time_us else ""
+            self._cut_at = f"in {twin_id}{reached}"
+
+    def _judge_transaction(self, judge: Judge, transaction: list[Update]) -> bool:
+        """Judges a transaction, or each of its samples. Returns False if the work ran out."""
+        # Conditions never see the effects of the `when`s that did fire after the same transaction.
+        acted = (
+            i
+            for i, u in enumerate(transaction)
+            if rules.is_when(u.row.authors, self._definition_of)
+        )
+        first = next(acted, len(transaction))
+        causes = [update for update in transaction[:first] if update.row.kind in CAUSES]
+        if not causes or "@" in causes[0].row.authors:
+            first = 0
+        elif not self._judge_cause(judge, transaction[:first]):
+            return False
+        if first < len(transaction):
+            judge.take([write for update in transaction[first:] for write in update.writes])
+        return True
+
+    def _judge_cause(self, judge: Judge, updates: list[Update]) -> bool:
+        writes, row = [write for update in updates for write in update.writes], updates[-1].row
+        for step in _by_sample(writes) if self._each_sample else [writes]:
+            if self._is_spent():
+                return False
+            samples = [write for write in step if is_series(write.key)]
+            time_us = max([each.time_us for each in samples or step], default=row.time_us)
+            replayed = self.counts.replayed
+            if (judgement := judge.judge(step, time_us, row.block_time_us)) is not None:
+                self._add_outcome(judge, judgement, row)
+            if len(samples) > 1 and self.counts.replayed > replayed and not self._each_sample:
+                self.unseen_samples += len(samples) - len({each.key for each in samples})
+        return True
+
+    def _add_outcome(self, judge: Judge, judgement: Judgement, update: Row[Any]) -> None:
+        self.count += 1
+        self.failures += bool(judgement.reason)
+        if len(self.outcomes) == self._limit:
+            return
+        self.counts.work += _KEY_WORK
+        cause = select(schema.transactions.c.transaction_id).filter_by(
+            height=update.height, transaction_index=update.transaction_index
+        )
+        sentences = [describe(each, done=False) for each in judgement.operations]
+        self.outcomes.append(
+            TrialOutcome(
+                verdict=judgement.verdict,
+                twin_id=judge.twin_id,
+                time_us=judge.time_us,
+                block_time_us=update.block_time_us,
+                height=update.height,
+                transaction_id=bytes.fromhex(self._view.scalar(cause)),
+                version=update.version,
+                sentences=tuple(filter(None, (judgement.reason, *sentences))),
+                inputs=judge.inputs(),
+            )
+        )
+
+    def _is_spent(self) -> bool:
+        return self.counts.work > WORK_MAX or time.monotonic() > self._deadline - _SPARE_SECONDS
+
+    def _rule_reads(self, twin: TwinRecord) -> bool:
+        """Returns whether the rule could read its inputs now, if the reader's member added it."""
+        name = IdentityName(f"{self._view.reader.member}/{self._definition.name}@1")
+        author, access = (
+            IdentityRecord(name, b"", Role.OPERATOR),
+            self._view.visibility.access(twin),
+        )
+        paths = self._definition.paths
+        return all(access.decide(author, Permission.READ, path).allowed for path in paths)
+
+    def remarks(self) -> Iterator[str]:
+        """Yields the sentences that say what was replayed, and how."""
+        replayed, twins = self.counts.replayed, plural(self.twins, "twin", "twins")
+        how = "each sample as a transaction of its own" if self._each_sample else "as recorded"
+        yield f"Replayed {_count(replayed, 'transaction')} of {twins}, {how}."
+        if self.twins and not replayed:
+            yield (
+                "The period goes by the readings' own times, not by when they were recorded, and"
+                " none lies in it."
+            )
+        if self.unseen_samples:
+            yield (
+                "A rule reads only the latest sample of a batch, so it would never have seen"
+                f" {_count(self.unseen_samples, 'sample')}. Each can be replayed by itself."
+            )
+        if self.counts.in_dead_time:
+            held_back = _count(self.counts.in_dead_time, "firing")
+            yield f"The dead time would have held back {held_back}."
+        if self._closed_to_rule:
+            yield (
+                f"A rule of {self._view.reader.member} may not read its inputs on"
+                f" {_count(self._closed_to_rule, 'twin')}. The replay assumes that it may."
+            )
+
+    def gaps(self) -> Iterator[str]:
+        """Yields a sentence for each part of the period that was not judged."""
+        if self._hidden:
+            yield f"Left out {_count(self._hidden, 'twin')} whose inputs you may not read."
+        if self._view.history_from > 1:
+            yield f"The mirror lacks the history before block {self._view.history_from:,}."
+        if self.counts.undecided:
+            undecided = _count(self.counts.undecided, "transaction")
+            yield f"Left out {undecided} with a value that is pruned or too large."
+        if self._cut_at:
+            yield f"Cut short {self._cut_at}: choose a shorter period, or one twin."
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def _by_sample(writes: Sequence[Write]) -> Iterator[list[Write]]:
+    """Yields a transaction's other writes, then its samples; those with one time stay together."""
+    by_series: defaultdict[str, list[Write]] = defaultdict(list)
+    for write in writes:
+        by_series[write.key if is_series(write.key) else ""].append(write)
+    others, time_of = by_series.pop("", []), attrgetter("time_us")
+    if others or not by_series:
+        yield others
+    for _, samples in groupby(heapq.merge(*by_series.values(), key=time_of), time_of):
+        yield [*samples]
+
+
+def _only_target(view: View, twin_id: str, name: str) -> str:
+    """Returns the target of a twin's only readable relationship of a name, as it is now."""
+    link = schema.relationships.c
+    readable = rights.reads(view, link.source_id, f"{RELATIONSHIP_PREFIX}{name}/" + link.target_id)
+    query = select(link.target_id).where(link.source_id == twin_id, link.name == name, readable)
+    rows = view.rows(query.limit(2))
+    if len(rows) != 1:
+        raise LedgerError(Code.NO_RELATED_TWIN, f"{twin_id} has not exactly one {name}")
+    return str(rows[0].target_id)

@@ -1,0 +1,123 @@
+"""One twin's transactions in order, each with what it wrote to the keys that a rule reads."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Row, Select, func, select
+
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import EventKind
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+
+TWIN_FIELDS: Final = ("model", "retired")
+"""The keys in `changes` that decide whether a rule binds a twin."""
+
+_CHANGES: Final = schema.changes.c
+_SAMPLES: Final = schema.samples.c
+_UPDATES: Final = schema.updates.c
+_OWN_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
+
+
+class Write(NamedTuple):
+    """A value, MISSING or UNKNOWN for a key, with its own time."""
+
+    key: str
+    value: object
+    time_us: int
+
+
+class Update(NamedTuple):
+    """A row of `updates`, and its writes to the keys that are followed."""
+
+    row: Row[Any]
+    writes: list[Write]
+
+
+@dataclass(slots=True)
+class Timeline:
+    """The versions of one twin from its first to its last write in a period.
+
+    Attributes:
+        keys: The properties and series that are followed. The reader may read them all.
+        every_update: Whether updates that wrote none of them count too.
+        rows_read: The number of rows that `transactions` has read.
+        cut_short: Whether `transactions` ended early, for lack of rows.
+    """
+
+    view: View
+    twin_id: TwinId
+    keys: Collection[str]
+    every_update: bool
+    rows_read: int = field(default=0, init=False)
+    cut_short: bool = field(default=False, init=False)
+
+    def versions(self, period: Period) -> range:
+        """Returns the versions to replay, as far as the mirror has every block since."""
+        queries = [
+            self._span(_CHANGES, self._changes(), period.includes(_CHANGES.time_us)),
+            self._span(_SAMPLES, self._samples(), period.includes(_SAMPLES.time_us)),
+        ]
+        if self.every_update:  # samples have times of their own
+            others = (_UPDATES.kind != EventKind.SAMPLES_RECORDED.value, period.includes(_OWN_TIME))
+            queries.append(self._span(_UPDATES, [_UPDATES.twin_id == self.twin_id], *others))
+        ends = [end for query in queries for end in self.view.row(query) if end is not None]
+        return range(min(ends), max(ends) + 1) if ends else range(0)
+
+    def transactions(self, versions: range, rows_max: int) -> Iterator[list[Update]]:
+        """Yields whole transactions, reading at most so many rows from each table."""
+        updates = select(
+            *(_UPDATES.version, _UPDATES.kind, _UPDATES.height, _UPDATES.transaction_index),
+            *(_UPDATES.authors, _UPDATES.block_time_us, _OWN_TIME.label("time_us")),
+        ).where(_UPDATES.twin_id == self.twin_id)
+        samples = select(
+            *(_SAMPLES.version, _SAMPLES.series, _SAMPLES.time_us, _SAMPLES.number, _SAMPLES.json)
+        ).where(*self._samples())
+        changes = select(*CHANGE_COLUMNS).where(*self._changes())
+        tables = [
+            self._rows(updates, [_UPDATES.version], versions, rows_max),
+            self._rows(samples, [_SAMPLES.version, _SAMPLES.position], versions, rows_max),
+            self._rows(changes, [_CHANGES.version, _CHANGES.key], versions, rows_max),
+        ]
+        self.rows_read = max(map(len, tables))
+        self.cut_short = self.rows_read > rows_max
+        end = min([rows[-1].version for rows in tables if len(rows) > rows_max] + [versions.stop])
+        writes: defaultdict[int, list[Write]] = defaultdict(list)
+        for row in tables[1]:
+            sample = values.sample_of(row.number, row.json)
+            writes[row.version].append(Write(SERIES_PREFIX + row.series, sample, row.time_us))
+        for row in tables[2]:
+            value = changed_value(self.view, self.twin_id, row)
+            writes[row.version].append(Write(row.key, value, row.time_us))
+        for _, rows in groupby(tables[0], attrgetter("height", "transaction_index")):
+            transaction = [Update(row, writes.pop(row.version, [])) for row in rows]
+            if transaction[-1].row.version >= end:
+                return
+            if self.every_update or any(update.writes for update in transaction):
+                yield transaction
+
+    def _changes(self) -> list[Any]:
+        keys = [key for key in self.keys if not is_series(key)]
+        return [_CHANGES.twin_id == self.twin_id, _CHANGES.key.in_([*keys, *TWIN_FIELDS])]
+
+    def _samples(self) -> list[Any]:
+        names = [key.removeprefix(SERIES_PREFIX) for key in self.keys if is_series(key)]
+        return [_SAMPLES.twin_id == self.twin_id, _SAMPLES.series.in_(names)]
+
+    def _span(self, table: Any, of_twin: list[Any], *conditions: Any) -> Select[Any]:
+        heights = table.height.between(self.view.history_from, self.view.height)
+        ends = func.min(table.version), func.max(table.version)
+        return select(*ends).where(*of_twin, *conditions, heights)
+
+    def _rows(
+        self, query: Select[Any], order: list[Any], versions: range, rows_max: int
+    ) -> list[Row[Any]]:
+        query = query.where(order[0].between(versions.start, versions.stop - 1))
+        return [*self.view.rows(query.order_by(*order).limit(rows_max + 1))]
