@@ -12,7 +12,7 @@ from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import sample_columns
 from twinledger.twins.effects import applied_operations
-from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.registry import observed_at_us, read_operation
 from twinledger.twins.operations.telemetry import Record
 from twinledger.twins.rules.records import split_version_name
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
@@ -101,7 +101,7 @@ class HistoryRows:
             if not event.version:  # only twins have versions
                 continue
             operation = read_operation(message, WIDEST_LIMITS).value
-            authors, observed_us = by[0], operation.observed_at_us
+            authors, observed_us = by[0], observed_at_us(message)
             key = (event.subject, event.version)
             self.updates.append(
                 (*key, event.kind.value, height, index, number, authors, observed_us, block_time_us)

@@ -1,6 +1,6 @@
 """One twin's properties and latest samples as they were at a version. It ignores rights."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
@@ -13,7 +13,7 @@ from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.deciding import entry_at, leaf_keys
+from twinledger.twins.rules.deciding import entry_at, leaf_keys, time_of_cause
 from twinledger.twins.rules.evaluating import MISSING
 
 
@@ -60,6 +60,23 @@ def read_path(path: str, value_of: Callable[[str], object]) -> object:
     key = holder_of(path, value_of)
     value = value_of(key) if key else MISSING
     return value if value is UNKNOWN else entry_at(value, key, path)
+
+
+def time_of_change(
+    paths: Iterable[str],
+    before: Callable[[str], object],
+    after: Callable[[str], object],
+    written: Mapping[str, int],
+    block_time_us: int,
+) -> int:
+    """Returns the time of a firing's cause; `written` has the own times of the keys it wrote."""
+    times_us = []
+    for path in paths:
+        if (key := holder_of(path, after)) in written:
+            times_us.append(written[key])
+        elif not key and holder_of(path, before):
+            times_us.append(block_time_us)  # a deletion leaves no time of its own
+    return time_of_cause(times_us, block_time_us)
 
 
 def value_at(

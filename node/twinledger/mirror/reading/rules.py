@@ -6,7 +6,7 @@ about the values that its rule read, so it is only for those who may read all of
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import cache
 from typing import Any, Final, cast
 
 from sqlalchemy import BigInteger, Row, Select, literal, or_, select, tuple_
@@ -20,9 +20,16 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.past_values import UNKNOWN, keys_holding, read_path, value_at
+from twinledger.mirror.reading.past_values import (
+    UNKNOWN,
+    PastValue,
+    keys_holding,
+    read_path,
+    time_of_change,
+    value_at,
+)
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
@@ -102,7 +109,7 @@ class RuleInput:
         key: The path that the rule reads. A series stands for its latest sample.
         had_value: Whether there was a value before. If not, `before` is None.
         has_value: Whether there was one afterwards. If not, `after` is None.
-        known: False if the value is hidden from the reader, too large, or in a pruned block.
+        known: False if the value is too large, or in a pruned block.
     """
 
     key: str
@@ -350,7 +357,7 @@ def _explain(
     if definition.kind is RuleKind.WHEN:  # conditions do not see the effects of other `when`s
         acted = (i for i, u in enumerate(earlier) if is_when(u.origin.authors[0], definition_of))
         earlier = earlier[: next(acted, None)]
-    inputs, time_us = _inputs(view, row, definition, earlier[0].version - 1, earlier[-1].version)
+    inputs, time_us = _inputs(view, definition.expression.paths, earlier)
     signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
     readable_cause = next(history.disclosed(view, signed), None)
     effects = (u for u in updates if 0 < u.operation_index - row.position <= row.effects)
@@ -382,21 +389,30 @@ def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
 
 
 def _inputs(
-    view: View, firing: Row[Any], definition: Definition, first: int, last: int
+    view: View, paths: Sequence[str], updates: Sequence[pb.TwinUpdate]
 ) -> tuple[tuple[RuleInput, ...], int]:
-    """Returns a rule's inputs after two versions of a twin, and the time of their change."""
-    twin_id, paths = TwinId(firing.twin_id), definition.expression.paths
-    past = cache(partial(value_at, view, twin_id, block_time_us=firing.block_time_us))
+    """Returns some paths before and after a twin's updates in one transaction, and their time."""
+    twin_id, block_time_us = TwinId(updates[0].twin_id), updates[0].origin.block_time_us
+    first, last = updates[0].version, updates[-1].version
 
-    def value(version: int, key: str) -> object:
-        return past(key, version).value if view.visibility.reads(twin_id, key) else UNKNOWN
+    @cache
+    def past(version: int, key: str) -> PastValue:
+        if not view.visibility.reads(twin_id, key):
+            return PastValue(MISSING)  # like all that is hidden
+        return value_at(view, twin_id, key, version, block_time_us)
 
-    inputs = tuple(
-        RuleInput.of(path, *(read_path(path, partial(value, each)) for each in (first, last)))
-        for path in sorted(paths)
-    )
-    written = [
-        past(key, last) for key in keys_holding(paths) if view.visibility.reads(twin_id, key)
-    ]
-    times_us = [each.time_us for each in written if each.version > first]
-    return inputs, min(max(times_us, default=firing.block_time_us), firing.block_time_us)
+    def before(key: str) -> object:
+        return past(first - 1, key).value
+
+    def after(key: str) -> object:
+        return past(last, key).value
+
+    # A late sample writes its series too, although it does not become the latest.
+    recorded = {SERIES_PREFIX + b.series for u in updates for b in u.operation.record.batches}
+    written = {
+        key: past(last, key).time_us
+        for key in keys_holding(paths)
+        if past(last, key).version >= first or key in recorded
+    }
+    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in sorted(paths))
+    return tuple(inputs), time_of_change(paths, before, after, written, block_time_us)

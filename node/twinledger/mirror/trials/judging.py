@@ -13,7 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.past_values import UNKNOWN, holder_of, read_path
+from twinledger.mirror.reading.past_values import UNKNOWN, read_path, time_of_change
 from twinledger.mirror.reading.rules import RuleInput
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Verdict
@@ -108,7 +108,9 @@ class Judge:
             return None
         self.counts.replayed += 1
         budget = Budget(self.limits.max_block_work // 2)
-        self.time_us = self._time_of_cause(writes, block_time_us)
+        written = {write.key: self._after[write.key].time_us for write in writes}
+        paths, before, after = self.definition.expression.paths, self._before, self._after
+        self.time_us = time_of_change(paths, before.value, after.value, written, block_time_us)
         try:
             return self._decide(
                 planning.Cause(self.twin_id, self.time_us, block_time_us, self.limits, budget)
@@ -144,16 +146,6 @@ class Judge:
         if type(self._values.value(sample.key)) is float:
             return sample._replace(value=numbers.double_if_equal(value))
         return sample
-
-    def _time_of_cause(self, writes: Sequence[Write], block_time_us: int) -> int:
-        written, times_us = {write.key for write in writes}, []
-        for path in self.definition.expression.paths:
-            key = holder_of(path, self._after.value)
-            if key in written:
-                times_us.append(self._after[key].time_us)
-            elif not key and holder_of(path, self._before.value):
-                times_us.append(block_time_us)
-        return deciding.time_of_cause(times_us, block_time_us)
 
     def _decide(self, cause: planning.Cause) -> Judgement | None:
         rule = self.definition

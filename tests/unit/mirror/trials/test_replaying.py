@@ -72,10 +72,10 @@ def traffic(seed, count):
 
 def played(mirrored, setup, transactions):
     """Makes two twins, then one block of transactions. Returns their results."""
+    mirrored.run(*setup)
     for twin_id in "ab":
         created = op.create_twin(twin_id, model=MODEL, set={"level": 1})
         mirrored.run(created, op.record(twin_id, {"heat": [(1, 9)]}))
-    mirrored.run(*setup)
     return mirrored.append(*(mirrored.chain.sign(*each) for each in transactions))
 
 
@@ -91,7 +91,8 @@ def test_a_trial_has_the_outcomes_that_the_ledger_has_with_the_rule_accepted(see
     for body, outcomes in trials.items():
         with Mirrored(tmp_path / f"{BODIES.index(body)}.sqlite") as ruled:
             results = played(ruled, adopted(definition(body)), transactions)
-            firings = ask(ruled, rules.firings, limit=100).items
+            page = ask(ruled, rules.firings, limit=100)
+        firings = [each for each in page.items if each.height == page.height]
         ours = [each for each in outcomes if each.transaction_id in numbers]
         assert ours, body
         if body.startswith("require"):
