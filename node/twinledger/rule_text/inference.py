@@ -166,16 +166,19 @@ class Inference:
 
     def _compare(self, message: Expression, left: Type, right: Type) -> None:
         """Reports a comparison that has the same result whatever the twin holds."""
+        constants: Sequence[CanonicalValue] = right.constant or ()
         if message.call == "in":
-            right = _element(right)
+            items = constants[0] if constants else None
+            right, constants = _element(right), items if isinstance(items, list) else ()
         kinds = {left.kind, right.kind}
         if "any" not in kinds and len(kinds) > 1 and kinds != _NUMBERS:
             advice = "write has(...) to test for a value" if "null" in kinds else "convert one side"
             self._report.error(message, f"{left} and {right} are never equal; {advice}")
             return
-        for one, other in ((left, right), (right, left)):
-            if one.schema and one.schema.text.startswith("enum:") and other.constant is not None:
-                one.schema.conform(other.constant[0])
+        for side, values in ((left, constants), (right, left.constant or ())):
+            if side.schema and side.schema.text.startswith("enum:"):
+                for value in values:
+                    side.schema.conform(value)
 
     def _evaluated(self, message: Expression, result: Type) -> Type:
         """Evaluates a part that depends on nothing, and returns its type with its value."""
@@ -188,7 +191,10 @@ class Inference:
         except EvaluationError as error:
             self._report.error(message, f"this always fails: {error.reason}")
             return result
-        except (OutOfSteps, LedgerError):
+        except OutOfSteps:
+            self._report.error(message, f"this takes more than {MAX_STEPS:,} steps; simplify it")
+            return result
+        except LedgerError:  # the two added levels made it too deep or too large
             return result
         with suppress(EvaluationError):
             result = replace(result, constant=(self._evaluate(message),))
