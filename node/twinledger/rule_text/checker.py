@@ -13,6 +13,7 @@ from twinledger.rule_text.model_types import TwinModel
 from twinledger.rule_text.parser import parse_with_positions
 from twinledger.rule_text.problems import InvalidRule, Problem, cite
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.definitions import overlap, read_definition
 from twinledger.twins.rules.printing import print_path
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
@@ -106,7 +107,7 @@ class _Checker:
             self._when(definition.when)
         if not self._report.problems():
             with self._report.refusals(definition):
-                _ = definition
+                read_definition(definition)
 
     def _model(self, model_id: str, part: object) -> TwinModel | None:
         if model_id in self._models:
@@ -131,7 +132,7 @@ class _Checker:
     def _derive(self, derive: Assignment) -> None:
         self._assignments([derive], self.model)
         for node in _nodes(derive.value):
-            if node.read and _overlap(node.read, derive.path):
+            if node.read and overlap(node.read, derive.path):
                 fault = f"{print_path(derive.path)} cannot be derived from itself"
                 self._report.error(node, f"{fault}; give the result another name")
 
@@ -196,7 +197,7 @@ class _Checker:
         earlier: list[str] = []
         for assignment in assignments:
             schema, path = None, assignment.path
-            if any(_overlap(path, each) for each in earlier):
+            if any(overlap(path, each) for each in earlier):
                 self._report.error(assignment, f"{print_path(path)} is set twice; remove one")
             earlier.append(path)
             if model is not None:
@@ -209,7 +210,3 @@ def _nodes(message: Expression) -> Iterator[Expression]:
     yield message
     for argument in message.arguments:
         yield from _nodes(argument)
-
-
-def _overlap(path: str, other: str) -> bool:
-    return f"{path}/".startswith(f"{other}/") or other.startswith(f"{path}/")

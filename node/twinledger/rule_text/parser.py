@@ -17,6 +17,7 @@ from twinledger.rule_text.expressions import (
 from twinledger.rule_text.literals import duration_us
 from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
+from twinledger.twins.rules.definitions import read_definition
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
 
 
@@ -55,7 +56,7 @@ def parse_with_positions(text: str) -> tuple[RuleDefinition, Positions]:
         else:
             _fill_when(definition.when, kind, positions)
         with _as_ledger_checks(name.start_pos):
-            _ = _without_own_reads(definition)
+            read_definition(_without_own_reads(definition))
     return definition, positions
 
 
