@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
 from twinledger.rule_text.explaining import explanation
-from twinledger.rule_text.inference import Inference, Report
+from twinledger.rule_text.inference import Inference, Report, nodes_of
 from twinledger.rule_text.model_types import TwinModel
 from twinledger.rule_text.parser import parse_with_positions
 from twinledger.rule_text.problems import InvalidRule, Problem, cite
@@ -119,7 +119,7 @@ class _Checker:
 
     def _require(self, condition: Expression) -> None:
         self.inference.condition(condition)
-        nodes = list(_nodes(condition))
+        nodes = list(nodes_of(condition))
         tested = {node.arguments[0].read for node in nodes if node.call == "has"}
         for node in nodes:
             if node.read and not any(f"{each}/".startswith(f"{node.read}/") for each in tested):
@@ -131,14 +131,14 @@ class _Checker:
 
     def _derive(self, derive: Assignment) -> None:
         self._assignments([derive], self.model)
-        for node in _nodes(derive.value):
+        for node in nodes_of(derive.value):
             if node.read and overlap(node.read, derive.path):
                 fault = f"{print_path(derive.path)} cannot be derived from itself"
                 self._report.error(node, f"{fault}; give the result another name")
 
     def _when(self, when: When) -> None:
         self.inference.condition(when.condition)
-        nodes = list(_nodes(when.condition))
+        nodes = list(nodes_of(when.condition))
         if not any(node.read for node in nodes):
             fault = "the condition reads nothing of the twin, so no change can make it true"
             self._report.warn(when.condition, f"{fault}; compare a property or a series")
@@ -204,9 +204,3 @@ class _Checker:
                 with self._report.refusals(assignment):
                     schema = model.written_schema(path)
             self.inference.value(assignment.value, schema)
-
-
-def _nodes(message: Expression) -> Iterator[Expression]:
-    yield message
-    for argument in message.arguments:
-        yield from _nodes(argument)

@@ -116,7 +116,7 @@ class Inference:
     def _type(self, message: Expression, variables: _Variables) -> Type:
         if kind := message.literal.WhichOneof("kind"):
             value = None if kind == "null_value" else getattr(message.literal, kind)
-            return Type(kind.removesuffix("_value"), constant=(value,), is_fixed=True)
+            return Type(kind.removesuffix("_value"), constant=(value,))
         result, unit = ANY, ""
         with self._report.refusals(message):
             if message.call:
@@ -140,13 +140,13 @@ class Inference:
             result = part_type(arguments[0], message.arguments[1].literal.string_value)
         else:
             result = self._result(message, arguments)
-        is_fixed = name != "now" and all(each.is_fixed for each in arguments)
         if name in ("/", "%") and arguments[1].constant == (0,):
             self._report.error(message, "this divides by zero; write another divisor")
         if len(self._report.errors) > errors_before:
             return result
         if name in ("==", "!=", "in"):
             self._compare(message, *arguments)
+        is_fixed = not any(node.read or node.call == "now" for node in nodes_of(message))
         # A field alone may fail where has() around it does not.
         return self._evaluated(message, result) if is_fixed and name != "." else result
 
@@ -181,7 +181,7 @@ class Inference:
                     side.schema.conform(value)
 
     def _evaluated(self, message: Expression, result: Type) -> Type:
-        """Evaluates a part that depends on nothing, and returns its type with its value."""
+        """Evaluates a part that reads nothing, and returns its type with its value."""
         if self._steps > _ALL_STEPS_MAX:
             return result
         # A duration cannot be a result, so failures are looked for inside size([...]).
@@ -194,11 +194,11 @@ class Inference:
         except OutOfSteps:
             self._report.error(message, f"this takes more than {MAX_STEPS:,} steps; simplify it")
             return result
-        except LedgerError:  # the two added levels made it too deep or too large
+        except LedgerError:  # it uses an outer variable, or two more levels are too many
             return result
         with suppress(EvaluationError):
-            result = replace(result, constant=(self._evaluate(message),))
-        return replace(result, is_fixed=True)
+            return replace(result, constant=(self._evaluate(message),))
+        return result
 
     def _evaluate(self, message: Expression) -> CanonicalValue:
         meter = Meter(MAX_STEPS)
@@ -206,6 +206,13 @@ class Inference:
             return evaluate(read_expression(message), lambda _path: MISSING, 0, meter)
         finally:
             self._steps += meter.used
+
+
+def nodes_of(message: Expression) -> Iterator[Expression]:
+    """Yields an expression and all its parts."""
+    yield message
+    for argument in message.arguments:
+        yield from nodes_of(argument)
 
 
 def _element(collection: Type) -> Type:

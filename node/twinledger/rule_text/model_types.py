@@ -36,14 +36,12 @@ class Type:
         kind: A type's name in the table of functions; ``any`` if only execution will know.
         item: The type of a list's items or of a map's values, if they are known to have one.
         schema: The model's own type, for a value that is read from a twin.
-        is_fixed: Whether its value depends on neither the twin nor the time.
-        constant: That value alone in a tuple, if it is known and no duration.
+        constant: Its value alone in a tuple, if it is always the same and no duration.
     """
 
     kind: str
     item: Type | None = None
     schema: ValueType | None = None
-    is_fixed: bool = False
     constant: tuple[CanonicalValue] | None = None
 
     def __str__(self) -> str:

@@ -136,7 +136,9 @@ WARNINGS = {
 def test_each_error_is_reported_once_where_it_stands():
     for marked, words in ERRORS.items():
         checked = check(marked.replace("^", ""))
-        assert [(p.line, p.column) for p in checked.problems] == [(2, marked.index("^") + 1)], marked
+        assert [(p.line, p.column) for p in checked.problems] == [(2, marked.index("^") + 1)], (
+            marked
+        )
         assert words in checked.problems[0].message, marked
         with pytest.raises(InvalidRule):
             checked.require_valid()

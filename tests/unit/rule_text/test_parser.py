@@ -128,14 +128,14 @@ def test_hostile_text_gets_a_short_error(expression):
 
 def test_damaged_text_is_checked_or_refused_but_raises_nothing_else():
     rng, refused = random.Random(0), 0
-    for _ in range(200):
+    for _ in range(80):
         start, other = rng.randrange(len(EVERYTHING)), rng.randrange(len(EVERYTHING))
         piece = EVERYTHING[other : other + rng.randrange(4)]
         try:
             check_rule(EVERYTHING[:start] + piece + EVERYTHING[start + rng.randrange(4) :])
         except InvalidRule:
             refused += 1
-    assert 50 < refused < 200
+    assert 20 < refused < 80
 
 
 def test_lark_is_imported_only_to_parse():

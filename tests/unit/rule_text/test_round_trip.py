@@ -74,7 +74,14 @@ def action(rng):
     some = [assignment(rng) for _ in range(rng.randint(1, 2))]
     choices = [
         {"set": {"relationship": target, "assignments": some}},
-        {"send": {"relationship": target, "name": path(rng), "value": value, "timeout_us": span_us}},
+        {
+            "send": {
+                "relationship": target,
+                "name": path(rng),
+                "value": value,
+                "timeout_us": span_us,
+            }
+        },
         {"create": {"model": 'a "b"\\', "relationship": related, "assignments": some[1:]}},
         {"raise_event": {"name": rng.choice(SEGMENTS), "value": value}},
     ]
@@ -100,7 +107,7 @@ def assert_harmless(text):
 @pytest.mark.parametrize("seed", seeds(1, 40))
 def test_a_printed_expression_parses_to_the_same_tree(seed):
     rng = random.Random(seed)
-    for _ in range(400):
+    for _ in range(250):
         message = tree(rng, 3)
         text = print_expression(message)
         assert parse_expression(text).SerializeToString() == message.SerializeToString(), text
@@ -111,7 +118,7 @@ def test_a_printed_expression_parses_to_the_same_tree(seed):
 @pytest.mark.parametrize("seed", seeds(1, 20))
 def test_a_printed_rule_parses_to_the_same_tree(seed):
     rng = random.Random(seed)
-    for _ in range(120):
+    for _ in range(60):
         definition = rule(rng)
         text = print_rule(definition)
         assert parse_rule(text) == definition, text

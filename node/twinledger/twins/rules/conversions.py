@@ -52,7 +52,9 @@ _BOOLS: Final = {
 
 _NO_BOOL: Final = Failure("a text is no bool")
 _NO_NUMBER: Final = Failure("a text is no number of that type")
-_NO_TIMESTAMP: Final = Failure("a text is no timestamp like 2026-12-24T18:00:00Z, in whole microseconds")
+_NO_TIMESTAMP: Final = Failure(
+    "a text is no timestamp like 2026-12-24T18:00:00Z, in whole microseconds"
+)
 _NO_DURATION: Final = Failure("a text is no duration like 1h30m, in whole microseconds")
 _NO_TEXT: Final = Failure("bytes are not UTF-8")
 
