@@ -5,6 +5,7 @@ import json
 import re
 from collections import Counter
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -35,7 +36,7 @@ def value_of(typed):
         return [value_of(each) for each in content.get("values", [])]
     if kind == "map_value":
         return {value_of(e["key"]): value_of(e["value"]) for e in content.get("entries", [])}
-    readers = {
+    readers: dict[str, Any] = {
         "null_value": lambda _: None,
         "bool_value": bool,
         "int64_value": int,

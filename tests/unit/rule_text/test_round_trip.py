@@ -2,6 +2,7 @@
 
 import random
 import re
+from typing import Any
 
 import pytest
 
@@ -161,7 +162,7 @@ def test_a_rule_that_the_ledger_would_refuse_still_prints_harmlessly():
             {"raise_event": {"name": text}},
             {},
         ]
-        fields = {"when": {"condition": call("list", *nodes), "actions": actions}}
+        fields: dict[str, Any] = {"when": {"condition": call("list", *nodes), "actions": actions}}
         printed = print_rule(RuleDefinition(name=text, twin_id=text, **fields))
         assert_harmless(printed)
         assert printed.count("\n") == 8
