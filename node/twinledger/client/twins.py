@@ -152,6 +152,7 @@ class Twins:
         twin_id: str,
         samples: Mapping[str, Pairs],
         *,
+        one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records any number of samples in their order, and returns each transaction's receipt.
@@ -159,6 +160,8 @@ class Twins:
         Args:
             twin_id: The twin.
             samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
+            one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
+                sees only the latest sample of each transaction.
             timeout_seconds: How long to try each transaction.
 
         Raises:
@@ -168,7 +171,10 @@ class Twins:
         by_series = samples_by_series(samples)
         recorder = Recorder(self._session, self._sender, timeout_seconds)
         recorder.check(twin_id, by_series)
-        recorder.enqueue({twin_id: by_series})
+        if one_by_one:
+            recorder.enqueue_readings(twin_id, by_series)
+        else:
+            recorder.enqueue({twin_id: by_series})
         try:
             return await recorder.send()
         except LedgerError as error:

@@ -51,6 +51,7 @@ _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
     example="""
 twinledger twin record pump-7 temperature 73.9
 twinledger twin record pump-7 temperature --csv readings.csv
+twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
 """,
     context_settings=NEGATIVE_VALUES,
 )
@@ -64,6 +65,11 @@ twinledger twin record pump-7 temperature --csv readings.csv
     help="A file with a time and a value on each line, or - for standard input.",
 )
 @click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
+@click.option(
+    "--one-by-one",
+    is_flag=True,
+    help="Send each sample in a transaction of its own, so that rules see every one. Much slower.",
+)
 @dry_run_option
 @json_option
 @connection_options
@@ -73,6 +79,7 @@ def record(
     value: str | None,
     file: Path | None,
     force: bool,
+    one_by_one: bool,
     dry_run: bool,
     as_json: bool,
     connection: Connection,
@@ -91,7 +98,15 @@ def record(
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
         if content is not None:
-            return await _import(ledger, twin_id, series, content, force, dry_run)
+            return await _import(
+                ledger,
+                twin_id,
+                series,
+                content,
+                force=force,
+                one_by_one=one_by_one,
+                dry_run=dry_run,
+            )
         samples = Samples([time.time_ns() // 1000], [sample_value(meant["sample"])])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
@@ -116,7 +131,14 @@ def record(
 
 
 async def _import(
-    ledger: Ledger, twin_id: str, series: str, file: SampleFile, force: bool, dry_run: bool
+    ledger: Ledger,
+    twin_id: str,
+    series: str,
+    file: SampleFile,
+    *,
+    force: bool,
+    one_by_one: bool,
+    dry_run: bool,
 ) -> _Recorded | Simulation:
     """Records the samples of a file that the series lacks, or simulates that."""
     latest_us = max(file.times_us)
@@ -129,9 +151,10 @@ async def _import(
     indexes = _missing(file, known)
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
     if dry_run and samples:
-        return await ledger.simulate(operations.record(twin_id, {series: samples}))
+        first = samples[:1] if one_by_one else samples
+        return await ledger.simulate(operations.record(twin_id, {series: first}))
     try:
-        return samples, await ledger.twins.record(twin_id, {series: samples})
+        return samples, await ledger.twins.record(twin_id, {series: samples}, one_by_one=one_by_one)
     except RecordingError as error:
         left = sum(len(each.samples) for each in (*error.uncertain, *error.unrecorded))
         error.detail += f". It stopped at line {file.lines[indexes[-left]]} of {file.name}."

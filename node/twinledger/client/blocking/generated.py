@@ -227,14 +227,21 @@ class SyncTwins:
         )
 
     def record(
-        self, twin_id: str, samples: Mapping[str, Pairs], *, timeout_seconds: Seconds | None = None
+        self,
+        twin_id: str,
+        samples: Mapping[str, Pairs],
+        *,
+        one_by_one: bool = False,
+        timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records any number of samples in their order, and returns each transaction's receipt.
 
         See `Twins.record`.
         """
         return self._thread.run(
-            self._async.record(twin_id, samples, timeout_seconds=timeout_seconds)
+            self._async.record(
+                twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+            )
         )
 
     def batcher(

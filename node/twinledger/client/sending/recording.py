@@ -5,11 +5,12 @@ signed again only when it is certain that their first transaction has no effect:
 it, or it expired.
 """
 
+import heapq
 import math
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, repeat
 from typing import Final, NamedTuple
 
 from twinledger.client.connection.failures import RETRYABLE, Expired, Rejected
@@ -131,6 +132,12 @@ class Recorder:
         """Queues checked samples, by twin and series."""
         self._queue += pack(samples, self._session.limits)
 
+    def enqueue_readings(self, twin_id: str, samples: Mapping[str, Samples]) -> None:
+        """Queues checked samples with one transaction for each reading, so that rules see each."""
+        limits = self._session.limits
+        for reading in readings(samples):
+            self._queue += pack({twin_id: reading}, limits)
+
     async def send(self) -> list[TransactionReceipt]:
         """Sends the queue until it is empty or a transaction fails, and raises that error."""
         receipts = []
@@ -216,6 +223,23 @@ def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[l
     )
     room = Room.of(limits, per_block=_PER_BLOCK)
     return [*room.pack((each.twin_id, each.cost, each) for each in batches)]
+
+
+def readings(samples: Mapping[str, Samples]) -> Iterator[dict[str, Samples]]:
+    """Yields one sample at a time, together with those of other series that have the same time.
+
+    The series are merged by time. Each keeps its own order, also where its times go backwards.
+    """
+    columns = [zip(each.times_us, repeat(series), each.values) for series, each in samples.items()]
+    reading: dict[str, Samples] = {}
+    previous_us = None
+    for time_us, series, value in heapq.merge(*columns, key=lambda sample: sample[0]):
+        if reading and (time_us != previous_us or series in reading):
+            yield reading
+            reading = {}
+        reading[series], previous_us = Samples([time_us], [value]), time_us
+    if reading:
+        yield reading
 
 
 def operations_of(batches: Iterable[_Batch]) -> list[Operation]:
