@@ -37,6 +37,7 @@ from twinledger.client import operations as op
 from twinledger.client import proofs as ask
 from twinledger.proofs.bundle import decode_claim, encode_claim
 from twinledger.queries.trace import Direction
+from twinledger.twins.rules.records import ACCEPTANCES, RULES
 from twinledger.twins.state_keys import TWINS
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import ledger_service_pb2
@@ -138,6 +139,7 @@ PROVEN: dict[str, Read] = {
     "ConsortiumService.ListIdentities": lambda ledger: listed(ledger.identities.list()),
     "ConsortiumService.GetModel": lambda ledger: ledger.models.get("dtmi:utility:Pump;1"),
     "ConsortiumService.ListModels": lambda ledger: listed(ledger.models.list()),
+    "ConsortiumService.ListRules": lambda ledger: listed(ledger.rules.list()),
 }
 """For each call, the SDK read that returns its answer and verifies it."""
 
@@ -163,6 +165,7 @@ MAY_BE_LESS = {
     "TwinService.Trace",
     "ConsortiumService.ListIdentities",
     "ConsortiumService.ListModels",
+    "ConsortiumService.ListRules",
     "LedgerService.GetTransaction",
     "LedgerService.ListEvidence",
 }
@@ -199,6 +202,7 @@ async def fill(ledger: Ledger) -> None:
         await ledger.twins.update("pump-7", set={"flow": float(flow)})
     rule = (Permission.READ,)
     await ledger.access.grant("pump-7", "everyone", rule, path="reported/flow")
+    await ledger.rules.add('rule slow for model "Valve" require flow < 9', accept=True)
     await ledger.submit(op.create_twin("last"), certified=True)
 
 
@@ -339,6 +343,26 @@ def test_the_only_node_cannot_hide_a_twin_from_a_reader_with_full_access(world: 
         asyncio.run(read())
     finally:
         world.liar.refuse = nothing
+
+
+@pytest.mark.parametrize("hidden", [ACCEPTANCES, RULES])
+def test_a_node_cannot_hide_a_named_rule_or_who_accepted_it(world: World, hidden: bytes):
+    def lie(method: str, answer: Any) -> Message:
+        if method.endswith("ListRules"):
+            kept = [each for each in answer.records if not each.key.startswith(hidden)]
+            assert len(kept) < len(answer.records)
+            answer = type(answer)(records=kept, height=answer.height)
+        return cast("Message", answer)
+
+    async def read() -> None:
+        async with world.connected(world.liar) as ledger:
+            world.liar.lie = lie
+            assert (await ledger.rules.get("slow")).accepted_by == ("utility",)
+
+    try:
+        asyncio.run(read())
+    finally:
+        world.liar.lie = honest
 
 
 @pytest.mark.parametrize("kept", [slice(1, None), slice(0, 2), slice(0, None, 2)])

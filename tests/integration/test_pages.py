@@ -37,6 +37,7 @@ GUIDES = [
         "models.md",
         "proofs.md",
         "rest.md",
+        "rules.md",
         "sdk.md",
         "telemetry.md",
         "time-travel.md",

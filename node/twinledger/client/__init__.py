@@ -7,8 +7,9 @@ twice for one call, never raises a gRPC error, and never imports the server.
 
 Read in this order:
 
-* ``ledger``, the connected client, with ``twins``, ``models``, ``identities``, ``access`` and
-  ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and answers.
+* ``ledger``, the connected client, with ``twins``, ``models``, ``rules``, ``identities``,
+  ``access`` and ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and
+  answers; ``rule_rights`` compares a rule with policies.
 * ``operations`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
   builds their values and requests, and ``samples`` their batches. ``typed_times`` reads times.
 * ``records/``: the results that calls return.

@@ -42,6 +42,7 @@ from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt
 from twinledger.client.records.receipts import TransactionStatus as TransactionStatus
 from twinledger.client.records.receipts import Wait as Wait
+from twinledger.client.records.rules import RuleRecord as RuleRecord
 from twinledger.client.records.simulations import Simulation as Simulation
 from twinledger.client.records.twins import ChangedProperty as ChangedProperty
 from twinledger.client.records.twins import Trace as Trace
@@ -50,6 +51,9 @@ from twinledger.client.records.twins import TracedTwin as TracedTwin
 from twinledger.client.records.twins import Twin as Twin
 from twinledger.client.records.twins import TwinSummary as TwinSummary
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
+from twinledger.client.rule_rights import MissingRight as MissingRight
+from twinledger.client.rule_rights import RuleRights as RuleRights
+from twinledger.client.rules import AddedRule as AddedRule
 from twinledger.client.samples import Samples as Samples
 from twinledger.client.sending.batcher import Batcher as Batcher
 from twinledger.client.sending.recording import RecordingError as RecordingError
@@ -77,6 +81,8 @@ from twinledger.ledger.receipt import Outcome as Outcome
 from twinledger.ledger.receipt import Receipt as Receipt
 from twinledger.ledger.roles import Role as Role
 from twinledger.queries.trace import Direction as Direction
+from twinledger.rule_text import Checked as Checked
+from twinledger.rule_text import InvalidRule as InvalidRule
 from twinledger.twins.access import Ground as Ground
 from twinledger.twins.access_rules import Effect as Effect
 from twinledger.twins.access_rules import Permission as Permission

@@ -25,6 +25,7 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.rules import Rules
 from twinledger.client.sending.feeding import results_of
 from twinledger.client.sending.pipeline import Pipeline, Source
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -52,6 +53,7 @@ class Ledger:
     Attributes:
         twins: Changes and reads twins.
         models: Registers and reads the models of twins.
+        rules: Adds, accepts and reads the rules that act by themselves.
         identities: Admits, revokes and lists identities.
         access: Changes, reads and explains the policies of twins.
     """
@@ -64,6 +66,7 @@ class Ledger:
         self._past = Past(session, reads)
         self.twins: Twins = Twins(session, sender, reads, self._past)
         self.models: Models = Models(sender, reads)
+        self.rules: Rules = Rules(session, sender, reads, self.models)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 

@@ -310,6 +310,18 @@ class Twins:
         )
         return await self._sender.commit(operation, timeout_seconds)
 
+    async def raise_event(
+        self,
+        twin_id: str,
+        name: str,
+        value: Value = None,
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Adds an event to a twin's history, where watches see it, as a rule's `raise` does."""
+        operation = operations.raise_event(twin_id, name, value)
+        return await self._sender.commit(operation, timeout_seconds)
+
     async def get(
         self,
         twin_id: str,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class ConsortiumServiceStub(object):
-    """Reads members, nodes, identities and models as this node has executed them.
+    """Reads members, nodes, identities, models and rules as this node has executed them.
     """
 
     def __init__(self, channel):
@@ -60,10 +60,15 @@ class ConsortiumServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.FromString,
                 _registered_method=True)
+        self.ListRules = channel.unary_unary(
+                '/twinledger.v1.ConsortiumService/ListRules',
+                request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.FromString,
+                _registered_method=True)
 
 
 class ConsortiumServiceServicer(object):
-    """Reads members, nodes, identities and models as this node has executed them.
+    """Reads members, nodes, identities, models and rules as this node has executed them.
     """
 
     def GetConsortium(self, request, context):
@@ -101,6 +106,13 @@ class ConsortiumServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListRules(self, request, context):
+        """The rules that act by themselves, in the order of their names, a page at a time.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ConsortiumServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -129,6 +141,11 @@ def add_ConsortiumServiceServicer_to_server(servicer, server):
                     request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.SerializeToString,
             ),
+            'ListRules': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListRules,
+                    request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.SerializeToString,
+            ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
             'twinledger.v1.ConsortiumService', rpc_method_handlers)
@@ -138,7 +155,7 @@ def add_ConsortiumServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class ConsortiumService(object):
-    """Reads members, nodes, identities and models as this node has executed them.
+    """Reads members, nodes, identities, models and rules as this node has executed them.
     """
 
     @staticmethod
@@ -266,6 +283,33 @@ class ConsortiumService(object):
             '/twinledger.v1.ConsortiumService/ListModels',
             twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.SerializeToString,
             twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListRules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ConsortiumService/ListRules',
+            twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.SerializeToString,
+            twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -150,3 +150,22 @@ def test_a_killed_node_is_restarted_also_if_the_environment_named_the_devnet(
     user.follow(Step.RESTART_DEVNET_NODE, output)
     nodes = json.loads(user.attempt("devnet", "status", "--dir", devnet, "--json").stdout)["nodes"]
     assert all(node["role"] for node in nodes)
+
+
+def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
+    user: User, devnet: Path
+):
+    user.type("twin", "create", "boiler-1", "heat=50", "--devnet", devnet)
+    Path("too hot").write_text('rule hot for twin "boiler-1" when heat > 90 then set due = true')
+    output = user.type("rule", "add", "too hot", "--devnet", devnet, "--as", "maintenance/admin")
+    output = user.follow(Step.ACCEPT_RULE, output, member="utility")
+    assert "utility has accepted maintenance/hot@1" in output
+    for path in ("reported/heat", "reported/due"):
+        assert f"--path {path} " in output
+        user.follow(Step.GRANT_ACCESS, output)
+        output = user.type("rule", "accept", "maintenance/hot", "--devnet", devnet)
+    assert "Warning" not in output
+    assert "maintenance/hot@1" in user.type(
+        "twin", "set", "boiler-1", "heat=95", "--devnet", devnet
+    )
+    assert "reported/due" in user.type("twin", "get", "boiler-1", "--devnet", devnet)

@@ -511,6 +511,9 @@ class FakeNode(
     def ListModels(self, request: Any, context: Any) -> Any:
         raise NotImplementedError
 
+    def ListRules(self, request: Any, context: Any) -> Any:
+        return consortium_service_pb2.ListRulesResponse()
+
     def GetStatus(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return operator_service_pb2.GetStatusResponse(

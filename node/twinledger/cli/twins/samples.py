@@ -17,7 +17,7 @@ from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import wants_json
 from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, spinner
+from twinledger.cli.shell.output import print_json, print_warnings, spinner, warnings_json
 from twinledger.cli.shell.sample_files import (
     SampleFile,
     read_samples,
@@ -40,7 +40,10 @@ from twinledger.client import (
 from twinledger.client.samples import check_not_ahead
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.rules.definitions import overlap, read_definition
+from twinledger.twins.state_keys import series_leaf_key
 
 _RESUME: Final = "The same command, without --force, records what is missing."
 _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
@@ -95,9 +98,12 @@ def record(
     if (value is None) == (file is None):
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
     content = None if file is None else read_samples(file)
+    warnings: list[str] = []
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
         if content is not None:
+            if not one_by_one and len(content.lines) > 1:
+                warnings[:] = await _batch_warnings(ledger, twin_id, series)
             return await _import(
                 ledger,
                 twin_id,
@@ -122,12 +128,47 @@ def record(
             click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
         raise
     if isinstance(result, Simulation):
-        print_simulation(result, [], as_json=as_json)
+        print_simulation(result, warnings, as_json=as_json)
         return
     samples, receipts = result
     skipped = len(content.lines) - len(samples) if content else 0
     zoneless = content is not None and content.zoneless
-    _print_recorded(f"{twin_id}'s {series}", samples, receipts, skipped, zoneless, as_json)
+    if as_json:
+        counts = {"recorded": len(samples), "skipped": skipped, "assumed_utc": zoneless}
+        print_json(counts | {"receipts": list(receipts)} | warnings_json(warnings))
+        return
+    _print_recorded(f"{twin_id}'s {series}", samples, receipts, skipped, zoneless)
+    _print_firings(receipts)
+    print_warnings(warnings)
+
+
+async def _batch_warnings(ledger: Ledger, twin_id: str, series: str) -> list[str]:
+    """Returns a warning for each rule that would not see most samples of a batch."""
+    path = series_leaf_key(series)
+    try:
+        rules = [
+            each
+            async for each in ledger.rules.list()
+            if each.accepted_by and each.kind != "derive"
+            if any(overlap(path, read) for read in read_definition(each.definition).paths)
+        ]
+        twin = await ledger.twins.get(twin_id) if rules else None
+    except LedgerError:
+        return []  # a warning must not stop an identity that may only write
+    return [
+        f"The rule {each.id} sees only the latest sample of each transaction. To let it see every"
+        " sample of a file, record that with --one-by-one."
+        for each in rules
+        if twin and twin.owner in each.accepted_by
+        if each.definition.twin_id == twin.id or each.definition.model == twin.model != ""
+    ]
+
+
+def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
+    counts = Counter((e.rule, e.failed, e.code) for receipt in receipts for e in receipt.firings)
+    for (rule, failed, code), count in sorted(counts.items()):
+        verb = f"failed ({code})" if failed else "fired"
+        click.echo(printable(f"The rule {rule} {verb} {plural(count, 'time', 'times')}."))
 
 
 async def _import(
@@ -204,12 +245,7 @@ def _print_recorded(
     receipts: Sequence[TransactionReceipt],
     skipped: int,
     zoneless: bool,
-    as_json: bool,
 ) -> None:
-    if as_json:
-        counts = {"recorded": len(samples), "skipped": skipped}
-        print_json({**counts, "assumed_utc": zoneless, "receipts": list(receipts)})
-        return
     if samples:
         first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
         dates = first if first == last else f"{first} to {last}"

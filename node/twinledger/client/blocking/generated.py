@@ -30,8 +30,11 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.rule_rights import RuleRights
+from twinledger.client.rules import AddedRule, Rules, RuleSource
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.pipeline import Source
@@ -46,10 +49,12 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
 from twinledger.queries.trace import MAX_TWINS, Direction
+from twinledger.rule_text import Checked
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
+from twinledger.v1.rule_pb2 import RuleDefinition
 
 
 class SyncBatcher:
@@ -356,6 +361,22 @@ class SyncTwins:
             self._async.answer(request, result, error=error, timeout_seconds=timeout_seconds)
         )
 
+    def raise_event(
+        self,
+        twin_id: str,
+        name: str,
+        value: Value = None,
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Adds an event to a twin's history, where watches see it, as a rule's `raise` does.
+
+        See `Twins.raise_event`.
+        """
+        return self._thread.run(
+            self._async.raise_event(twin_id, name, value, timeout_seconds=timeout_seconds)
+        )
+
     def get(
         self,
         twin_id: str,
@@ -537,6 +558,87 @@ class SyncModels:
         See `Models.list`.
         """
         return self._thread.iterate(self._async.list(prefix=prefix))
+
+
+class SyncRules:
+    """`Rules`, blocking."""
+
+    def __init__(self, wrapped: Rules, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def check(self, rule: RuleSource, *, timeout_seconds: Seconds | None = None) -> Checked:
+        """Checks a rule against the ledger's models; returns its definition, types and explanation.
+
+        See `Rules.check`.
+        """
+        return self._thread.run(self._async.check(rule, timeout_seconds=timeout_seconds))
+
+    def add(
+        self,
+        rule: RuleSource,
+        *,
+        accept: bool = False,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AddedRule:
+        """Checks a rule, and adds it as the next version of its name. That binds no twin yet.
+
+        See `Rules.add`.
+        """
+        return self._thread.run(
+            self._async.add(rule, accept=accept, dry_run=dry_run, timeout_seconds=timeout_seconds)
+        )
+
+    def accept(self, version: str, *, timeout_seconds: Seconds | None = None) -> TransactionReceipt:
+        """Binds this client's member's twins by a version, such as `acme/service@2`.
+
+        See `Rules.accept`.
+        """
+        return self._thread.run(self._async.accept(version, timeout_seconds=timeout_seconds))
+
+    def disable(
+        self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
+        """Frees this client's member's twins from a rule, whichever version it had accepted.
+
+        See `Rules.disable`.
+        """
+        return self._thread.run(
+            self._async.disable(name, everywhere=everywhere, timeout_seconds=timeout_seconds)
+        )
+
+    def get(self, name: str, *, timeout_seconds: Seconds | None = None) -> RuleRecord:
+        """Returns the version that is named, or else the rule's newest. It is proven as in `list`.
+
+        See `Rules.get`.
+        """
+        return self._thread.run(self._async.get(name, timeout_seconds=timeout_seconds))
+
+    def list(self, name: str = "") -> Iterator[RuleRecord]:
+        """Yields the newest version and the accepted ones of one rule, or of all rules by name.
+
+        See `Rules.list`.
+        """
+        return self._thread.iterate(self._async.list(name))
+
+    def rights(
+        self, version: str, definition: RuleDefinition, *, timeout_seconds: Seconds | None = None
+    ) -> RuleRights:
+        """Returns the permissions that a version would lack on this client's member's twins.
+
+        See `Rules.rights`.
+        """
+        return self._thread.run(
+            self._async.rights(version, definition, timeout_seconds=timeout_seconds)
+        )
+
+    def full_name(self, name: str) -> str:
+        """Returns a name without a version with its member in front, or raises INVALID_RULE.
+
+        See `Rules.full_name`.
+        """
+        return self._async.full_name(name)
 
 
 class SyncIdentities:
@@ -877,6 +979,7 @@ class SyncLedger:
         self._thread = thread
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
         self.models: SyncModels = SyncModels(wrapped.models, thread)
+        self.rules: SyncRules = SyncRules(wrapped.rules, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 

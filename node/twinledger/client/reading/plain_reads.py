@@ -11,6 +11,7 @@ from twinledger.client import proofs
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import streams
+from twinledger.client.reading.rule_pages import RulePage, rule_page
 from twinledger.client.reading.single_node import (
     read_block,
     read_consortium,
@@ -261,6 +262,12 @@ class PlainReads:
             if record := await self._session.read(attempt, timeout_seconds):
                 records[model_id] = record
         return records
+
+    async def rule_page(
+        self, request: consortium_service_pb2.ListRulesRequest, timeout_seconds: float | None
+    ) -> RulePage:
+        """Returns a page of rules."""
+        return await rule_page(self._session, None, request, timeout_seconds)
 
     async def model_list(
         self, request: consortium_service_pb2.ListModelsRequest

@@ -29,6 +29,7 @@ from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.proven_records import block_of, check_receipt, summaries_of, twin_of
+from twinledger.client.reading.rule_pages import RulePage, rule_page
 from twinledger.client.reading.single_node import (
     PROPOSALS_MAX,
     read_block,
@@ -464,6 +465,12 @@ class VerifiedReads:
     ) -> dict[str, ModelRecord]:
         """Returns those of some models that are registered."""
         return await verified_models.models(self._light, model_ids, timeout_seconds)
+
+    async def rule_page(
+        self, request: consortium_service_pb2.ListRulesRequest, timeout_seconds: float | None
+    ) -> RulePage:
+        """Returns a page of proven rules."""
+        return await rule_page(self._session, self._light, request, timeout_seconds)
 
     async def model_list(
         self, request: consortium_service_pb2.ListModelsRequest

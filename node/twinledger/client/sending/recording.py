@@ -33,7 +33,7 @@ _PER_BLOCK: Final = 4
 _SAMPLE_BYTES: Final = 18
 """The most that a time and a number take in a batch, until the year 4000."""
 
-_ABOUT_SAMPLES: Final = frozenset({Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME})
+_ABOUT_SAMPLES: Final = frozenset({Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED})
 """The rejections that a single sample can cause. All others concern a series or a twin."""
 _SEARCH_STEPS_MAX: Final = 48
 """How often a series is halved in one flush. Every rejected half stays in a block, and if the model

@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 RULES: dict[Code, Entry] = {
     Code.INVALID_RULE: Entry(
@@ -11,13 +12,13 @@ RULES: dict[Code, Entry] = {
     ),
     Code.RULE_VIOLATED: Entry(
         "The change would break a rule that the twin's owner has accepted",
-        "Read the rule, and send values that meet it. If the rule is wrong, the twin's owner can"
-        " disable it.",
+        f"Read the rule with {Step.SHOW_RULE}, and send values that meet it. If the rule is wrong,"
+        " the twin's owner can disable it.",
         STATE,
     ),
     Code.UNKNOWN_RULE: Entry(
         "No rule has this name, or the rule has no such version",
-        "List the rules. A name begins with the member that added the rule: acme/service.",
+        f"See {Step.LIST_RULES}. A name begins with the member that added the rule: acme/service.",
         MISSING,
     ),
     Code.WRONG_RULE_VERSION: Entry(

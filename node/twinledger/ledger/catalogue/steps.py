@@ -38,6 +38,12 @@ class Step(Enum):
     EXPLAIN_ACCESS = "access explain IDENTITY TWIN --profile PROFILE"
     LIST_MODELS = "model list --profile PROFILE"
     SHOW_MODEL = "model show MODEL --profile PROFILE"
+    GRANT_ACCESS = "access grant TWIN SUBJECT PERMISSION --path PATH --profile PROFILE"
+
+    ADD_RULE = "rule add RULE_FILE --profile PROFILE"
+    ACCEPT_RULE = "rule accept RULE --profile PROFILE"
+    LIST_RULES = "rule list --profile PROFILE"
+    SHOW_RULE = "rule show RULE --profile PROFILE"
 
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"

@@ -1,4 +1,4 @@
-"""ConsortiumService: members, nodes, identities and models as this node has executed them."""
+"""ConsortiumService: members, nodes, identities, models and rules, as this node has them."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -26,10 +26,12 @@ from twinledger.node.services.rendering import identity_message, member_message,
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.models import ModelRecord, model_key
+from twinledger.twins.rules import listing
+from twinledger.twins.rules.records import RULES, rule_key
 from twinledger.v1 import consortium_service_pb2 as pb
 
 _PAGE_BYTES: Final = 1 << 20
-"""A page of models ends with the one that takes it past this size."""
+"""A page of models or rules ends with the one that takes it past this size."""
 
 
 @dataclass(slots=True)
@@ -110,6 +112,33 @@ class ConsortiumService:
                 page.records.append(_model_message(raw))
                 room -= len(raw)
             return page
+
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def list_rules(self, request: pb.ListRulesRequest) -> pb.ListRulesResponse:
+        """Returns the records of one rule, or of a page of rules."""
+        size, room = page_size(request.page_size), _PAGE_BYTES
+        with self.chain.snapshot() as state:
+            members = [each.name for each in load_consortium(state).members]
+            page = pb.ListRulesResponse(height=state.applied_height or 0)
+            page.records.add(key=CONSORTIUM_KEY, value=state.get(CONSORTIUM_KEY))
+            for number, rule in enumerate(_rule_names(state, request)):
+                if number == size or room < 0:
+                    page.more = True
+                    break
+                versions = listing.version_keys(state.get, rule, members, request.version)
+                for key in (*listing.changing_keys(rule, members), *versions):
+                    if raw := state.get(key):
+                        page.records.add(key=key, value=raw)
+                        room -= len(raw)
+            return page
+
+
+def _rule_names(state: ChainReader, request: pb.ListRulesRequest) -> Iterator[str]:
+    if request.name:
+        yield request.name
+        return
+    for key, _ in state.scan_after(RULES, rule_key(request.after_name)):
+        yield key.removeprefix(RULES).decode()
 
 
 def _model_message(raw: bytes) -> pb.ModelRecord:

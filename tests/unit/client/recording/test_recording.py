@@ -113,3 +113,19 @@ async def test_nothing_is_sent_if_the_last_sample_lies_in_the_future(node: FakeN
         with pytest.raises(LedgerError, match="seconds in the future"):
             await ledger.twins.record("pump-7", {"flow": [*counting(9), (2 * EIGHT_US, 1.0)]})
     assert node.received == []
+
+
+@looped
+async def test_one_by_one_each_time_has_a_transaction_and_each_series_keeps_its_order(
+    node: FakeNode, chain: RecordingLedger
+) -> None:
+    flow = [(EIGHT_US + offset, float(offset)) for offset in (1, 3, 3, 2)]
+    level = [(EIGHT_US + offset, float(offset)) for offset in (0, 1, 4)]
+    async with connected(node) as ledger:
+        await ledger.twins.record("pump-7", {"flow": flow, "level": level}, one_by_one=True)
+    assert [[(each[1], each[3]) for each in samples_in(raw)] for raw in chain.raws] == [
+        [("level", 0.0)],
+        [("flow", 1.0), ("level", 1.0)],
+        *([("flow", value)] for value in (3.0, 3.0, 2.0)),
+        [("level", 4.0)],
+    ]

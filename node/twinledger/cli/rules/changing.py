@@ -1,0 +1,242 @@
+"""`twinledger rule add|accept|disable`: the commands with which admins change rules."""
+
+from pathlib import Path
+from typing import Final
+
+import click
+
+from twinledger.cli.rules.checking import (
+    checked_json,
+    exit_with_problems,
+    file_argument,
+    print_rule_warnings,
+)
+from twinledger.cli.rules.reading import print_text_and_needs, scope_text
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.output import print_json, print_warnings
+from twinledger.client import (
+    AddedRule,
+    InvalidRule,
+    Ledger,
+    MissingRight,
+    Operation,
+    RuleRecord,
+    TransactionReceipt,
+    operations,
+)
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+_UNCHANGED: Final = "Nothing was changed."
+_GRANTS_MAX: Final = 8
+"""How many missing rights are spelled out."""
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger rule add service.rule --devnet D --as maker/admin
+twinledger rule add service.rule --accept --devnet D
+""",
+)
+@file_argument
+@click.option("--accept", is_flag=True, help="Also bind your own company's twins by it.")
+@dry_run_option
+@json_option
+@connection_options
+def add(file: Path, accept: bool, dry_run: bool, as_json: bool, connection: Connection) -> None:
+    """Checks a rule, and adds it as the next version of its name. Every identity can read it.
+
+    It binds no twin until the twin's owner accepts this version. If the newest version is the same
+    already, nothing is added, so you can run it again.
+    """
+
+    async def work(ledger: Ledger) -> tuple[AddedRule, str, list[str]]:
+        outcome = await ledger.rules.add(file, accept=accept, dry_run=dry_run)
+        definition = outcome.checked.definition
+        if outcome.accepted:
+            return outcome, "", await _rights_warnings(ledger, outcome.id, definition)
+        return outcome, await _who_accepts(ledger, outcome.id, definition), []
+
+    try:
+        outcome, advice, warnings = connection.run_up_to_date(work)
+    except InvalidRule as invalid:
+        exit_with_problems(invalid.problems, file, as_json)
+    if as_json:
+        content = checked_json(outcome.checked)
+        content["warnings"] += warnings
+        facts = {"id": outcome.id, "added": outcome.added, "accepted": outcome.accepted}
+        print_json(facts | {"receipt": outcome.receipt} | content)
+        return
+    print_rule_warnings(outcome.checked, file)
+    if not outcome.added:
+        click.echo(f"{outcome.id} is on the ledger already, with the same content.")
+    else:
+        click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
+    if outcome.accepted:
+        _print_binding(outcome.id, outcome.checked.definition, connection, dry_run)
+    elif not dry_run:
+        click.echo(advice)
+    if dry_run:
+        click.echo(_UNCHANGED)
+    print_warnings(warnings)
+
+
+async def _who_accepts(ledger: Ledger, version: str, definition: RuleDefinition) -> str:
+    """Returns the next step for a version that its own member has not accepted."""
+    command = next_command(Step.ACCEPT_RULE, rule=version)
+    if not definition.twin_id:
+        return f"It binds the twins of each member whose admin accepts this version: {command}"
+    owner = (await ledger.twins.get(definition.twin_id)).owner
+    if not version.startswith(f"{owner}/"):
+        command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
+    return f"It binds {definition.twin_id} once an admin of {owner} accepts this version: {command}"
+
+
+@click.command(cls=ExampledCommand, example="twinledger rule accept maker/service@1 --devnet D")
+@click.argument("name", metavar="NAME[@VERSION]")
+@dry_run_option
+@json_option
+@connection_options
+def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> None:
+    """Binds your company's twins by one version of a rule, in place of any other version.
+
+    It prints the rule and what it may do; to read that first, use --dry-run. The version may be
+    left out only while the rule has just one.
+    """
+
+    async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[str]]:
+        record = await ledger.rules.get(name)
+        if "@" not in name and record.latest > 1:
+            show = Step.SHOW_RULE.inline(rule=record.id)
+            detail = f"{record.name} has {record.latest} versions, so name one, as in {record.id}"
+            raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
+        warnings = await _misfit_warnings(ledger, record)
+        warnings += await _rights_warnings(ledger, record.id, record.definition)
+        if _member(connection) in record.accepted_by:
+            return record, None, warnings
+        operation = operations.accept_rule(record.name, record.version)
+        return record, await _submit(ledger, operation, dry_run), warnings
+
+    record, receipt, warnings = connection.run_up_to_date(work)
+    if as_json:
+        print_json({"id": record.id, "text": record.text, "receipt": receipt, "warnings": warnings})
+        return
+    print_text_and_needs(record)
+    click.echo()
+    _print_binding(record.id, record.definition, connection, dry_run)
+    if receipt is None:
+        click.echo(_UNCHANGED)
+    print_warnings(warnings)
+
+
+def _print_binding(
+    version: str, definition: RuleDefinition, connection: Connection, dry_run: bool
+) -> None:
+    member, scope = _member(connection), scope_text(definition)
+    twins = f"{scope} while {member} owns it" if definition.twin_id else f"its twins of the {scope}"
+    verbs = ("would have accepted", "would bind") if dry_run else ("has accepted", "binds")
+    click.echo(f"{member} {verbs[0]} {version}, which {verbs[1]} {twins}.")
+
+
+async def _misfit_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
+    """Returns the findings of a check. The ledger checks no types, and the author may not have."""
+    try:
+        findings = (await ledger.rules.check(record.text)).warnings
+    except InvalidRule as invalid:
+        findings = invalid.problems
+    except LedgerError as error:
+        if error.code not in (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):
+            raise
+        return [error.summary]
+    return [f"line {each.line} of the rule: {each.message}" for each in findings]
+
+
+async def _rights_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[str]:
+    """Returns a warning for each right that the rule lacks, or one if it would bind no twin."""
+    rights = await ledger.rules.rights(version, definition)
+    if not rights.twins:
+        return [f"Your company owns no active {_wanted_twin(definition)}, so it does nothing yet."]
+    warnings = [_missing_text(version, each) for each in rights.missing[:_GRANTS_MAX]]
+    if len(rights.missing) > _GRANTS_MAX:
+        warnings.append("It lacks more rights. After granting these, accept it again to see them.")
+    elif rights.missing and definition.model:
+        warnings.append("Each twin has a policy of its own, so each needs its own grants.")
+    return warnings
+
+
+def _wanted_twin(definition: RuleDefinition) -> str:
+    return scope_text(definition) if definition.twin_id else f"twin of the {scope_text(definition)}"
+
+
+def _missing_text(version: str, right: MissingRight) -> str:
+    permission = str(right.permission.name).lower()
+    lacks = f"{version} lacks the permission {permission} at {right.path} of {right.twin_id}"
+    if right.sign_off:
+        return f"{lacks}: that needs a sign-off, for which a rule never counts."
+    grant = next_command(
+        Step.GRANT_ACCESS,
+        twin=right.twin_id,
+        subject=f"member:{version.partition('/')[0]}:operator",
+        permission=permission,
+        path=right.path,
+    )
+    return f"{lacks}. To grant it to that member's operators and rules: {grant}"
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger rule disable maker/service --devnet D
+twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
+""",
+)
+@click.argument("name")
+@click.option(
+    "--everywhere",
+    is_flag=True,
+    help="End all its versions so far, for every member and for good. Only for your own rules.",
+)
+@dry_run_option
+@json_option
+@connection_options
+def disable(
+    name: str, everywhere: bool, dry_run: bool, as_json: bool, connection: Connection
+) -> None:
+    """Frees your company's twins from a rule. What it has done so far stays.
+
+    Without --everywhere you can accept it again later.
+    """
+
+    async def work(ledger: Ledger) -> tuple[str, TransactionReceipt | None]:
+        rule = ledger.rules.full_name(name)
+        operation = operations.disable_rule(rule, everywhere=everywhere)
+        return rule, await _submit(ledger, operation, dry_run)
+
+    rule, receipt = connection.run(work)
+    if as_json:
+        print_json({"name": rule, "everywhere": everywhere, "receipt": receipt})
+        return
+    whom = "every member" if everywhere else f"the twins of {_member(connection)}"
+    if dry_run:
+        click.echo(f"Would disable {rule} for {whom}. {_UNCHANGED}")
+    else:
+        click.echo(f"Disabled {rule} for {whom}.")
+
+
+async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:
+    """Submits an operation, or only raises the error that it would get."""
+    if not dry_run:
+        return await ledger.submit(operation)
+    await ledger.simulate(operation)
+    return None
+
+
+def _member(connection: Connection) -> str:
+    identity = connection.target.identity
+    return identity.member if identity else ""

@@ -1,0 +1,132 @@
+"""`twinledger rule check`: checks and explains a rule's file, with a ledger or offline."""
+
+import functools
+import textwrap
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, NoReturn
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.output import print_json, print_table
+from twinledger.client import InvalidDocuments
+from twinledger.client.rules import read_rule_file
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.files.user_files import read_json_files
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.wording.phrases import plural
+from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, parse_rule
+from twinledger.twins.rules.printing import print_rule
+
+file_argument = click.argument("file", type=FILE)
+
+
+def _unless_offline(with_ledger: Callable[..., None]) -> Callable[..., None]:
+    """Checks without a ledger if the options ask for it, so that none needs to be named."""
+
+    @functools.wraps(with_ledger)
+    def either(
+        file: Path, models: tuple[Path, ...], offline: bool, as_json: bool, **options: Any
+    ) -> None:
+        try:
+            if offline or models:
+                _print_checked(_check_offline(file, models), file, as_json)
+            else:
+                with_ledger(file=file, as_json=as_json, **options)
+        except InvalidRule as invalid:
+            exit_with_problems(invalid.problems, file, as_json)
+
+    return either
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger rule check service.rule --devnet D
+twinledger rule check service.rule --models machine.json
+""",
+)
+@file_argument
+@click.option(
+    "--models",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="Ask no ledger; take the models from this DTDL file or folder. May be repeated.",
+)
+@click.option("--offline", is_flag=True, help="Ask no ledger, for a rule that names no model.")
+@json_option
+@_unless_offline
+@connection_options
+def check(file: Path, as_json: bool, connection: Connection) -> None:
+    """Checks a rule against its model, and explains what it would do. Changes nothing.
+
+    It prints the rule as the ledger would show it, and the type of each value. Exits 1 if there
+    are problems.
+    """
+    _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file, as_json)
+    if not as_json:
+        click.echo(f"To put it on the ledger: {next_command(Step.ADD_RULE, rule_file=file)}")
+
+
+def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
+    text = read_rule_file(file)
+    parsed = parse(read_json_files(model_files, DOCUMENT_BYTES_MAX))
+    if parsed.problems:
+        raise InvalidDocuments(parsed.problems)
+    models = {each.id: each for each in parsed.models}
+    for model_id in models_named(parse_rule(text)):
+        if model_id not in models:
+            raise LedgerError(Code.BAD_REQUEST, f"no file of --models has the model {model_id}")
+    checked = check_rule(text, models=models)
+    checked.require_valid()
+    return checked
+
+
+def _print_checked(checked: Checked, file: Path, as_json: bool) -> None:
+    if as_json:
+        print_json(checked_json(checked))
+        return
+    click.echo("\n".join([print_rule(checked.definition).rstrip(), "", *checked.explanation, ""]))
+    if checked.types:
+        print_table(("VALUE", "TYPE"), checked.types)
+        click.echo()
+    print_rule_warnings(checked, file)
+    warnings = plural(len(checked.warnings), "warning", "warnings")
+    click.echo(f"No problems, {warnings}." if checked.warnings else "No problems.")
+
+
+def checked_json(checked: Checked) -> dict[str, Any]:
+    """Returns the JSON object of a rule that has passed its check."""
+    return {
+        "text": print_rule(checked.definition),
+        "definition": checked.definition,
+        "explanation": checked.explanation,
+        "types": [{"text": text, "type": name} for text, name in checked.types],
+        "problems": [],
+        "warnings": [str(each) for each in checked.warnings],
+    }
+
+
+def print_rule_warnings(checked: Checked, file: Path) -> None:
+    """Prints the warnings about a rule's file on standard error."""
+    for warning in checked.warnings:
+        click.echo(f"Warning: {_with_excerpt(warning, file)}", err=True)
+
+
+def exit_with_problems(problems: Sequence[Problem], file: Path, as_json: bool) -> NoReturn:
+    """Prints the problems of a rule's file and exits with 1."""
+    if as_json:
+        print_json({"problems": list(problems)})
+    else:
+        count = plural(len(problems), "problem", "problems")
+        click.echo("\n".join([*(_with_excerpt(each, file) for each in problems), f"{count}."]))
+    click.get_current_context().exit(1)
+
+
+def _with_excerpt(problem: Problem, file: Path) -> str:
+    return f"{file}:{problem}\n{textwrap.indent(problem.excerpt, '    ')}"

@@ -1,0 +1,157 @@
+"""The rights that a rule needs on twins, and an estimate of those that its member lacks.
+
+It only warns whoever is about to accept a rule. Execution makes the real decision.
+"""
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from functools import reduce
+from typing import Final, NamedTuple
+
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.access import TwinPolicy
+from twinledger.client.records.twins import Twin, TwinSummary
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.ledger.roles import Role
+from twinledger.twins.access import Access
+from twinledger.twins.access_rules import COMMANDS, EVENTS, Permission
+from twinledger.twins.policy import NO_POLICY, Policy
+from twinledger.twins.rules.definitions import ActionKind, read_definition
+from twinledger.v1.rule_pb2 import RuleDefinition
+from twinledger.v1.twin_service_pb2 import ListTwinsRequest
+
+SAMPLED_TWINS: Final = 10
+"""How many twins of a model stand for all of them."""
+
+
+class Need(NamedTuple):
+    """A permission at a path of the bound twin, or of the target of its `relationship`."""
+
+    relationship: str
+    permission: Permission
+    path: str
+
+
+@dataclass(frozen=True, slots=True)
+class MissingRight:
+    """A permission that a rule needs and does not have.
+
+    Attributes:
+        twin_id: The twin.
+        path: The path, as in an access rule.
+        permission: The permission.
+        sign_off: Whether it is granted but needs a sign-off, for which a rule never counts.
+    """
+
+    twin_id: str
+    path: str
+    permission: Permission
+    sign_off: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RuleRights:
+    """The outcome of `Rules.rights`.
+
+    Attributes:
+        twins: The twins that were examined: up to 10 of those that the rule would bind.
+        missing: The permissions that the rule lacks there, as far as the caller sees the policies.
+    """
+
+    twins: tuple[str, ...]
+    missing: tuple[MissingRight, ...]
+
+
+def needs_of(message: RuleDefinition) -> list[Need]:
+    """Returns what a rule must be allowed on existing twins, each once."""
+    definition = read_definition(message)
+    needs = [Need("", Permission.READ, path) for path in definition.paths]
+    if definition.path:
+        needs.append(Need("", Permission.WRITE, definition.path))
+    for action in definition.actions:
+        related = action.relationship
+        if action.kind is ActionKind.SET:
+            needs += [Need(related, Permission.WRITE, path) for path, _ in action.assignments]
+        elif action.kind is ActionKind.SEND:
+            needs.append(Need(related, Permission.COMMAND, f"{COMMANDS}/{action.name}"))
+        elif action.kind is ActionKind.RAISE:
+            needs.append(Need("", Permission.WRITE, f"{EVENTS}/{action.name}"))
+    return [*dict.fromkeys(needs)]
+
+
+async def sampled_twins(
+    reads: Reads, definition: RuleDefinition, owner: str, timeout_seconds: float | None
+) -> list[Twin]:
+    """Returns the first few active twins in a rule's scope; with `owner` only that member's."""
+    request = ListTwinsRequest(
+        model=definition.model, owner=owner, only_active=True, page_size=SAMPLED_TWINS
+    )
+    ids = [definition.twin_id] if definition.twin_id else await _first_ids(reads.summaries(request))
+    twins = []
+    for twin_id in ids:
+        try:
+            twins.append(await reads.twin(twin_id, timeout_seconds))
+        except LedgerError as error:
+            if error.code is not Code.TWIN_NOT_FOUND:
+                raise
+    return [each for each in twins if owner in ("", each.owner) and not each.retired]
+
+
+async def _first_ids(summaries: AsyncGenerator[TwinSummary, None]) -> list[str]:
+    ids = []
+    async with aclosing(summaries):
+        async for each in summaries:
+            ids.append(each.id)
+            if len(ids) == SAMPLED_TWINS:
+                break
+    return ids
+
+
+async def rights_on(
+    reads: Reads,
+    twins: Sequence[Twin],
+    version_name: str,
+    definition: RuleDefinition,
+    now_us: int,
+    timeout_seconds: float | None,
+) -> RuleRights:
+    """Compares the needs of a rule's version with the policies of some twins that it would bind."""
+    caller = IdentityRecord(IdentityName(version_name), b"", Role.OPERATOR)
+    needs = needs_of(definition)
+    wanted = dict.fromkeys(
+        (target, need.path, need.permission)
+        for twin in twins
+        for need in needs
+        for target in _targets(twin, need.relationship)
+    )
+    accesses: dict[str, Access] = {}
+    missing = []
+    for twin_id, path, permission in wanted:
+        try:
+            if twin_id not in accesses:
+                accesses[twin_id] = _access(await reads.policy(twin_id, timeout_seconds), now_us)
+        except LedgerError as error:
+            if error.code is not Code.TWIN_NOT_FOUND:
+                raise
+            continue  # a related twin that is hidden from the caller
+        allowed = accesses[twin_id].decide(caller, permission, path).allowed
+        if not allowed or any(accesses[twin_id].sign_offs(permission, path)):
+            missing.append(MissingRight(twin_id, path, permission, sign_off=allowed))
+    return RuleRights(tuple(each.id for each in twins), tuple(missing))
+
+
+def _targets(twin: Twin, relationship: str) -> list[str]:
+    """Returns the twin that an action acts on, or nothing if there is not exactly one."""
+    if not relationship:
+        return [twin.id]
+    targets: list[str] = [e.target_id for e in twin.relationships if e.name == relationship]
+    return targets if len(targets) == 1 else []
+
+
+def _access(policy: TwinPolicy, now_us: int) -> Access:
+    with_rules = reduce(Policy.with_rule, policy.rules, NO_POLICY)
+    whole = reduce(Policy.with_sign_off, policy.sign_offs, with_rules)
+    return Access(MemberName(policy.owner), whole, now_us)

@@ -1,0 +1,241 @@
+"""`ledger.rules`: checks, adds, accepts, reads and disables the rules that act by themselves."""
+
+import asyncio
+import re
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from twinledger import rule_text
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Seconds
+from twinledger.client import operations
+from twinledger.client.connection.session import Session
+from twinledger.client.models import Models
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.rule_rights import RuleRights, rights_on, sampled_twins
+from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+from twinledger.rule_text import Checked
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.definitions import read_definition, rule_name
+from twinledger.twins.rules.records import version_name
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
+from twinledger.v1.model_pb2 import Model
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+RuleSource: TypeAlias = str | Path
+"""The text of a rule, or the `Path` of a file that holds it."""
+
+_FILE_BYTES_MAX: Final = 1 << 20
+_VERSION: Final = re.compile(r"[1-9][0-9]{0,8}")
+
+
+@dataclass(frozen=True, slots=True)
+class AddedRule:
+    """The outcome of `Rules.add`; after a dry run, the outcome that it would have.
+
+    Attributes:
+        id: The version that has this text, such as `acme/service@2`.
+        checked: The result of its check, with the definition and any warnings.
+        added: False if the rule's newest version was this one already.
+        accepted: Whether this client's member has accepted that version, now or earlier.
+        receipt: The receipt, which is a node's word; None if nothing was sent.
+    """
+
+    id: str
+    checked: Checked
+    added: bool
+    accepted: bool
+    receipt: TransactionReceipt | None
+
+
+@checked_methods
+class Rules:
+    """A ledger's rules, as `ledger.rules`. Every identity may read them; only admins change them.
+
+    A rule is named `acme/service`, and one of its versions `acme/service@2`. A name without a
+    member means a rule of this client's member. For access rules see `ledger.access`.
+    """
+
+    def __init__(self, session: Session, sender: Sender, reads: Reads, models: Models) -> None:
+        self._session = session
+        self._sender = sender
+        self._reads = reads
+        self._models = models
+
+    async def check(self, rule: RuleSource, *, timeout_seconds: Seconds | None = None) -> Checked:
+        """Checks a rule against the ledger's models; returns its definition, types and explanation.
+
+        Where there is no model, a bare name means a series if the rule's twin has that series, or
+        one of the first twins with the rule's label.
+
+        Raises:
+            InvalidRule: with each problem's line and column.
+            LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
+        """
+        text = rule if isinstance(rule, str) else await asyncio.to_thread(read_rule_file, rule)
+        parsed = await asyncio.to_thread(rule_text.parse_rule, text)
+        twins = []
+        if parsed.twin_id:
+            twins = [await self._reads.twin(parsed.twin_id, timeout_seconds)]
+        elif not parsed.model.startswith(CHECKED_PREFIX):
+            twins = await sampled_twins(self._reads, parsed, "", timeout_seconds)
+        twin_model = twins[0].model if parsed.twin_id else ""
+        models: dict[str, Model] = {}
+        for model_id in sorted({twin_model, *rule_text.models_named(parsed)}):
+            if model_id.startswith(CHECKED_PREFIX):
+                records = await self._models.resolve(model_id, timeout_seconds=timeout_seconds)
+                models |= {key: each.model for key, each in records.items()}
+        series = {each.name for twin in twins for each in twin.series}
+        checked = await asyncio.to_thread(
+            rule_text.check_rule, text, models=models, twin_model=twin_model, series=series
+        )
+        checked.require_valid()
+        return checked
+
+    async def add(
+        self,
+        rule: RuleSource,
+        *,
+        accept: bool = False,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AddedRule:
+        """Checks a rule, and adds it as the next version of its name. That binds no twin yet.
+
+        If the newest version is the same and is not disabled, it adds nothing. With `accept` this
+        client's member accepts the version in the same transaction. With `dry_run` a node only
+        simulates the transaction. `timeout_seconds` applies to each call.
+
+        Raises:
+            LedgerError: as `check` and `Ledger.submit` do.
+        """
+        checked = await self.check(rule, timeout_seconds=timeout_seconds)
+        definition, member = read_definition(checked.definition).to_message(), self._member()
+        name = f"{member}/{definition.name}"
+        newest = await self._find(name, 0, timeout_seconds)
+        if newest and newest.definition == definition and not newest.disabled:
+            version, added, was_accepted = newest.version, False, member in newest.accepted_by
+        else:
+            version, added, was_accepted = newest.version + 1 if newest else 1, True, False
+        changes = [operations.add_rule(definition, version)] if added else []
+        if accept and not was_accepted:
+            changes.append(operations.accept_rule(name, version))
+        receipt = None
+        if changes and dry_run:
+            await self._sender.simulate(changes, timeout_seconds)
+        elif changes:
+            signed = await self._sender.sign(changes)
+            receipt = receipt_of(await self._sender.submit(signed, timeout_seconds=timeout_seconds))
+        accepted = accept or was_accepted
+        return AddedRule(version_name(name, version), checked, added, accepted, receipt)
+
+    async def accept(
+        self, version: str, *, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
+        """Binds this client's member's twins by a version, such as `acme/service@2`.
+
+        It replaces any other version of that rule. The number is required, so that a version which
+        was added meanwhile is never accepted unseen.
+
+        Raises:
+            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN or TOO_MANY_ACCEPTED among others.
+        """
+        name, number = self._split(version)
+        if not number:
+            raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
+        return await self._sender.commit(operations.accept_rule(name, number), timeout_seconds)
+
+    async def disable(
+        self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
+        """Frees this client's member's twins from a rule, whichever version it had accepted.
+
+        With `everywhere` the rule's own member ends all versions so far, for every member.
+
+        Raises:
+            Rejected: UNKNOWN_RULE, RULE_NOT_ACCEPTED or RULE_WITHDRAWN among others.
+        """
+        operation = operations.disable_rule(self.full_name(name), everywhere=everywhere)
+        return await self._sender.commit(operation, timeout_seconds)
+
+    async def get(self, name: str, *, timeout_seconds: Seconds | None = None) -> RuleRecord:
+        """Returns the version that is named, or else the rule's newest. It is proven as in `list`.
+
+        Raises:
+            LedgerError: UNKNOWN_RULE, which is proven only to admins and auditors.
+        """
+        rule, number = self._split(name)
+        record = await self._find(rule, number, timeout_seconds)
+        if record is None:
+            raise LedgerError(Code.UNKNOWN_RULE, version_name(rule, number) if number else rule)
+        return record
+
+    async def list(self, name: str = "") -> AsyncGenerator[RuleRecord, None]:
+        """Yields the newest version and the accepted ones of one rule, or of all rules by name.
+
+        Each is proven, but the completeness of the list is not. That no member is missing from
+        `accepted_by` is proven only to admins and auditors.
+        """
+        request = ListRulesRequest(name=name and self.full_name(name))
+        while True:
+            versions, request.after_name = await self._reads.rule_page(request, None)
+            for each in versions:
+                yield each
+            if not request.after_name:
+                return
+
+    async def rights(
+        self, version: str, definition: RuleDefinition, *, timeout_seconds: Seconds | None = None
+    ) -> RuleRights:
+        """Returns the permissions that a version would lack on this client's member's twins.
+
+        It examines the first ten twins of a model. The version need not be added yet.
+        """
+        twins = await sampled_twins(self._reads, definition, self._member(), timeout_seconds)
+        name, now_us = version_name(*self._split(version)), self._session.time.now_us
+        return await rights_on(self._reads, twins, name, definition, now_us, timeout_seconds)
+
+    def full_name(self, name: str) -> str:
+        """Returns a name without a version with its member in front, or raises INVALID_RULE."""
+        if "@" in name:
+            raise LedgerError(Code.BAD_REQUEST, f"give {excerpt(name)} without its version")
+        return rule_name(name if "/" in name else f"{self._member()}/{name}")
+
+    def _member(self) -> str:
+        return names.member_of(self._sender.signer().identity)
+
+    def _split(self, text: str) -> tuple[str, int]:
+        """Returns the full name and the version in NAME@VERSION; the version is 0 in NAME."""
+        name, at, number = text.partition("@")
+        if at and not _VERSION.fullmatch(number):
+            detail = f"{excerpt(text)} is not a version of a rule, like acme/service@2"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return self.full_name(name), int(number or 0)
+
+    async def _find(
+        self, name: str, version: int, timeout_seconds: float | None
+    ) -> RuleRecord | None:
+        """Returns a version of a rule, or its newest for 0; None if there is none."""
+        request = ListRulesRequest(name=name, version=version)
+        page = await self._reads.rule_page(request, timeout_seconds)
+        return next((each for each in page.versions if version in (0, each.version)), None)
+
+
+def read_rule_file(path: Path) -> str:
+    """Returns the text of a rule's file, or raises BAD_REQUEST."""
+    with errors_naming(path, Code.BAD_REQUEST), path.open("rb") as stream:
+        raw = stream.read(_FILE_BYTES_MAX + 1)
+    if len(raw) > _FILE_BYTES_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"{path} is too large for a rule")
+    try:
+        return raw.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise LedgerError(Code.BAD_REQUEST, f"{path} is not text in UTF-8") from None
