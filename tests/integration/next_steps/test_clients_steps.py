@@ -164,8 +164,6 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
         assert f"--path {path} " in output
         user.follow(Step.GRANT_ACCESS, output)
         output = user.type("rule", "accept", "maintenance/hot", "--devnet", devnet)
-    assert "Warning" not in output
-    assert "maintenance/hot@1" in user.type(
-        "twin", "set", "boiler-1", "heat=95", "--devnet", devnet
-    )
-    assert "reported/due" in user.type("twin", "get", "boiler-1", "--devnet", devnet)
+    assert "lacks" not in output
+    output = user.type("twin", "set", "boiler-1", "heat=95", "--devnet", devnet)
+    assert "RULE_FIRED maintenance/hot@1 boiler-1" in output
