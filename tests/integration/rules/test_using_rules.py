@@ -86,7 +86,7 @@ def test_the_advice_leads_from_a_file_to_work_orders(world: World):
     assert "Warning" not in output
     world.ledger.catch_up()
     orders = world.ledger.twins.list(model="WorkOrder")
-    assert sorted(each.reported["reading"] for each in orders) == [36.0, 38.0]
+    assert sorted((each.reported["reading"] for each in orders), key=str) == [36.0, 38.0]
 
 
 def test_the_same_rule_is_added_once_and_another_is_the_next_version(world: World):
