@@ -166,4 +166,4 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
         output = user.type("rule", "accept", "maintenance/hot", "--devnet", devnet)
     assert "lacks" not in output
     output = user.type("twin", "set", "boiler-1", "heat=95", "--devnet", devnet)
-    assert "RULE_FIRED maintenance/hot@1 boiler-1" in output
+    assert "RULE_FIRED maintenance/hot@1 on boiler-1" in output
