@@ -12,6 +12,9 @@ COMMANDS: Final = {
     "check": LazyCommand(
         f"{_HERE}.checking", "check", "client", "Check a rule's file, and explain it."
     ),
+    "try": LazyCommand(
+        f"{_HERE}.trying", "try_command", "mirror", "Show what a rule would have done in the past."
+    ),
     "add": LazyCommand(f"{_HERE}.changing", "add", "client", "Put a rule on the ledger."),
     "accept": LazyCommand(
         f"{_HERE}.changing", "accept", "client", "Bind your company's twins by a rule."

@@ -113,6 +113,15 @@ def require_outcome(header: BlockHeader, row: Row[Any], claim: claims.Transactio
     _require_transaction(claim.transaction, claim.receipt, row)
 
 
+def require_effect(header: BlockHeader, row: Row[Any], claim: claims.TransactionsClaim) -> None:
+    """Compares a transaction with its row, and makes sure that one effect is disclosed with it."""
+    (block,) = claim.blocks
+    require_header(block.block, header)
+    effects = [len(each.effects) for each in block.transactions]
+    require_equal(effects, [1], f"an effect of a rule in block {header.height}")
+    _require_transaction(block.transactions[0].transaction, block.transactions[0].receipt, row)
+
+
 def _require_transaction(signed: bytes, raw_receipt: bytes, row: Row[Any]) -> None:
     subject = f"transaction {row.transaction_index} of block {row.height}"
     receipt = Receipt.decode(raw_receipt)

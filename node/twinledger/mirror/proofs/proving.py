@@ -11,10 +11,11 @@ no longer has what the proof needs; CONNECTION_LOST while the node is silent; OV
 PROOF_DIFFERS, or another code that begins with PROOF_, if the proof or the tables are wrong.
 """
 
+import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from sqlalchemy import Row, select
 
@@ -24,12 +25,21 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.claims import (
+    PartsClaim,
+    PropertyClaim,
+    StateClaim,
+    TransactionsClaim,
+    TwinClaim,
+)
+from twinledger.proofs.verify import verify
 from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
@@ -48,10 +58,14 @@ _CHANGES: Final = schema.changes.c
 
 @dataclass(frozen=True, slots=True)
 class _Attempt:
-    """A question that the identity may ask, and the check of its verified claim."""
+    """A question that the identity may ask, and the check of its verified claim.
+
+    `effect_id`, if given, is the one effect of a rule that the claim is to disclose.
+    """
 
     question: Question
     check: Callable[[Any], None]
+    effect_id: bytes = b""
 
 
 def node_calls_per_second(view: View) -> float:
@@ -87,7 +101,7 @@ async def prove_value(
 
 
 async def prove_update(mirror: Mirror, identity: str, twin_id: str, version: int) -> Proof:
-    """Returns the proof of the transaction that gave a twin a version."""
+    """Returns the proof of the transaction that gave a twin a version, and of any effect."""
     return await _prove(mirror, identity, _update, twin_id, version)
 
 
@@ -160,9 +174,24 @@ async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt], ra
             if error.code is not Code.PRUNED or attempt is attempts[-1]:
                 raise
         else:
+            if attempt.effect_id:
+                proof = await asyncio.to_thread(_with_one_effect, proof, attempt.effect_id)
             attempt.check(proof.proven.disclosed)
             return proof
     raise LedgerError(Code.PRUNED, "the mirror lacks the block in which it was written")
+
+
+def _with_one_effect(proof: Proof, wanted: bytes) -> Proof:
+    """Returns a transaction's proof without the other effects, which the node gives the mirror."""
+    bundle = Bundle.decode(proof.raw)
+    (block,) = cast("TransactionsClaim", bundle.claim).blocks
+    outcomes = tuple(
+        replace(each, effects=tuple(raw for raw in each.effects if effect_id(raw) == wanted))
+        for each in block.transactions
+    )
+    claim = TransactionsClaim((replace(block, transactions=outcomes),))
+    raw = replace(bundle, claim=claim).encode()
+    return Proof(raw, verify(raw, proof.proven.chain_id))
 
 
 async def _fetch(mirror: Mirror, identity: str, question: Question, rate: float) -> Proof:
@@ -289,12 +318,18 @@ def _update(view: View, twin_id: str, version: int) -> list[_Attempt]:
 def _if_permitted(view: View, twin_id: str, version: int) -> list[_Attempt]:
     """Returns the attempt to prove an update; none if its transaction is missing or hidden."""
     row = comparing.update_row(view, twin_id, version)
-    if row is None or not _rights(view).proves_outcome(
-        row.height, row.transaction_index, row.signed
-    ):
+    rights = _rights(view)
+    if row is None or not rights.proves_outcome(row.height, row.transaction_index, row.signed):
         return []
-    comparing.require_derived(view, comparing.signed_update(view, row))
-    return [_outcome(view, row)]
+    update = comparing.signed_update(view, row)
+    comparing.require_derived(view, update)
+    if not update.effect_id:
+        return [_outcome(view, row)]
+    if not rights.shows_effect(row.height, update.effect_id):
+        return []
+    check = partial(comparing.require_effect, comparing.header_at(view, row.height), row)
+    question = proofs.block_transactions(row.height, [row.transaction_index])
+    return [_Attempt(question, check, update.effect_id)]
 
 
 def _transaction(view: View, transaction_id: bytes) -> list[_Attempt]:

@@ -5,6 +5,7 @@ The answer may have come from other rows, or from tables that were changed and t
 Every function raises the errors of `proving`.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple, cast
 
@@ -13,6 +14,7 @@ from twinledger.client.records.twins import ChangedProperty, TwinUpdate
 from twinledger.client.wire import from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import Receipt
 from twinledger.mirror.proofs import comparing, proving
 from twinledger.mirror.proofs.comparing import require_equal, same
 from twinledger.mirror.reading.answers import (
@@ -23,10 +25,18 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.proofs.claims import PropertyClaim, TransactionClaim
+from twinledger.proofs.claims import (
+    BlockOutcomes,
+    PropertyClaim,
+    TransactionClaim,
+    TransactionsClaim,
+)
 from twinledger.queries.updates import updates_of
 from twinledger.twins.commands import Command
+from twinledger.twins.effects import Effect
+from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.records import Action, Origin
+from twinledger.v1 import twin_service_pb2 as pb
 
 _NO_AUTHOR: Final = "who reported it"
 _NO_SUM: Final = "the result of an increment, only the amount that was added"
@@ -122,12 +132,37 @@ async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouche
 
 def _update_in(proof: Proof, twin_id: str, version: int | None) -> TwinUpdate:
     """Returns one update out of a proven transaction."""
-    claim = cast("TransactionClaim", proof.proven.disclosed)
-    header = BlockHeader.decode(claim.block.header)
-    for message in updates_of(header, [claim.transaction], [claim.receipt]):
+    claim = cast("TransactionClaim | TransactionsClaim", proof.proven.disclosed)
+    if isinstance(claim, TransactionsClaim):
+        messages = _effects_in(claim.blocks[0])
+    else:
+        header = BlockHeader.decode(claim.block.header)
+        messages = updates_of(header, [claim.transaction], [claim.receipt])
+    for message in messages:
         if (message.twin_id, message.version) == (twin_id, version):
             return TwinUpdate.from_message(message)
     raise comparing.difference(f"{twin_id}, version {version}")
+
+
+def _effects_in(block: BlockOutcomes) -> Iterator[pb.TwinUpdate]:
+    """Yields the updates of the effects that a proof discloses."""
+    header = BlockHeader.decode(block.block.header)
+    for outcome in block.transactions:
+        events = Receipt.decode(outcome.receipt).events
+        for effect in map(Effect.decode, outcome.effects):
+            event, operation = events[effect.index], effect.operation()
+            yield pb.TwinUpdate(
+                twin_id=event.subject,
+                version=event.version,
+                operation=operation,
+                origin=pb.Origin(
+                    transaction_id=effect.cause_id,
+                    authors=[effect.rule],
+                    observed_at_us=observed_at_us(operation),
+                    block_time_us=header.time_us,
+                    cursor=pb.Cursor(height=header.height),
+                ),
+            )
 
 
 def _gap_in_update(update: TwinUpdate, value: Value) -> str:

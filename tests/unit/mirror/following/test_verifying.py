@@ -1,14 +1,19 @@
 """Blocks in several parts, and where several recoveries leave a mirror."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from tests.unit.execution.chain import Chain
+from tests.unit.execution.ruling import MODEL, adopt
 from tests.unit.ledger.refusals import refused
+from twinledger.client.operations import create_twin
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.receipt import Receipt
 from twinledger.mirror.following import verifying
 from twinledger.v1.mirror_service_pb2 import BlockPart, ChangedRecords, StateRecord
 
@@ -28,6 +33,28 @@ def test_a_block_is_whole_only_with_its_last_part_and_an_empty_value_is_no_delet
     proven: Any = SimpleNamespace(claim=SimpleNamespace(header=GENESIS), chain_id=CHAIN, signers=())
     (block,) = verifying.verified(batch, None, proven)
     assert (block.body, block.writes) == (None, {b"empty": b"", b"deleted": None})
+
+
+def test_a_block_is_refused_unless_its_receipts_have_exactly_their_effects():
+    chain = Chain()
+    adopt(chain, "when heat < 40 then raise cold raise colder")
+    chain.append(chain.sign(create_twin("oven", model=MODEL, set={"heat": 1})))
+    block = chain.newest
+    header, receipt = block.header, Receipt.decode(block.receipts[0])
+    proven: Any = SimpleNamespace(claim=SimpleNamespace(header=header), signers=())
+    proven.chain_id = header.parent_hash
+
+    def take(*effects: bytes) -> None:
+        part = BlockPart(header=header.encode())
+        part.body.transactions.extend(block.transactions)
+        part.body.receipts.append(replace(receipt, effects=effects).encode())
+        verifying.verified([verifying.Received(header, [part])], None, proven)
+
+    first, second = receipt.effects
+    take(first, second)
+    for forged in ((), (first,), (second, first), (first, second.replace(b"colder", b"warmer"))):
+        with refused(Code.ANSWER_UNPROVEN):
+            take(*forged)
 
 
 def test_a_node_cannot_continue_a_block_for_ever(monkeypatch: pytest.MonkeyPatch):

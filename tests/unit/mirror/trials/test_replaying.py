@@ -65,7 +65,7 @@ def traffic(seed, count):
             op.update_twin(twin_id, set={"level": rng.randint(0, 8)}, observed_at=time_us),
             op.update_twin(twin_id, set={"limits": {"high": rng.randint(1, 4)}}),
             op.update_twin(twin_id, set={"other": number}),
-            op.update_twin(twin_id, delete=["level"]),
+            op.update_twin(twin_id, [op.set_property("level", 0), op.delete_property("level")]),
         ]
         yield rng.choices(choices, (3, 2, 4, 1, 1, 1), k=rng.choice((1, 1, 2)))
 

@@ -1,0 +1,80 @@
+"""Rules through REST: tried, posted as transactions, explained and proven."""
+
+from typing import Any
+
+import pytest
+import requests
+
+from tests.integration.mirror.api.rig import DAY_US, KEPT_HEIGHTS, Rig, restricted
+from tests.integration.mirror.api.test_posting import post
+from tests.integration.mirror.api.test_proofs import SECRET, proof_of
+from tests.unit.execution.ruling import adopted
+from twinledger.client import operations as op
+from twinledger.mirror.api.rules import TEXT_BYTES_MAX
+from twinledger.rule_text import parse_rule
+
+RULE = f"""rule r-cold for twin "r-oven" when telemetry.heat < 40
+then set alarm = telemetry.heat set recipe = "{SECRET}" """
+
+
+def post_text(rig: Rig, path: str, body: Any, media: str = "text/plain") -> requests.Response:
+    return rig.request(path, method="POST", data=body, headers={"Content-Type": media})
+
+
+def record(number: int, heat: float) -> op.Operation:
+    return op.record("r-oven", {"heat": [(DAY_US + number, heat)]})
+
+
+@pytest.fixture(scope="module")
+def fired(rig: Rig) -> Any:
+    """Adds a rule by the route for transactions, and disables it after it has fired."""
+    rig.write(op.create_twin("r-oven"), record(0, 50.0))
+    for operations in (
+        adopted(parse_rule(RULE)),
+        [record(1, 30.0)],
+        [op.disable_rule("utility/r-cold")],
+        [record(2, 50.0)],
+        [record(3, 20.0), op.update_twin("r-oven", set={"alarm": 0.0})],
+    ):
+        assert post(rig, rig.ledger.sign(*operations).raw, wait="certified").status_code == 200
+    (firing,) = rig.get("/firings", rule="utility/r-cold")["items"]
+    return firing
+
+
+def test_a_posted_rule_fires_until_it_is_disabled_and_a_trial_shows_what_it_missed(rig: Rig, fired):
+    assert [(each["before"], each["after"]) for each in fired["inputs"]] == [(50.0, 30.0)]
+    (version,) = rig.get("/rules/utility/r-cold")["versions"]
+    assert (version["state"], version["accepted_by"]) == ("added", [])
+    trial = post_text(rig, "/rules/try?since=2025-01-01", RULE).json()
+    assert [each["time_us"] - DAY_US for each in trial["outcomes"]] == [1, 3]
+    assert trial["outcomes"][0]["transaction_id"] == fired["transaction_id"]
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "media", "code"),
+    [
+        ("/rules/check", b" " * (TEXT_BYTES_MAX + 1), "text/plain", "TOO_LARGE"),
+        ("/rules/check", b"\xff", "text/plain", "BAD_REQUEST"),
+        ("/rules/check", RULE, "application/json", "BAD_REQUEST"),
+        ("/rules/try", RULE, "text/plain", "BAD_REQUEST"),
+        ("/rules/try?since=2025-01-01", "rule", "text/plain", "INVALID_RULE"),
+    ],
+    ids=["large", "binary", "json", "no time", "no rule"],
+)
+def test_a_bad_request_about_a_rule_gets_a_typed_error(rig: Rig, path, body, media, code):
+    answer = post_text(rig, path, body, media)
+    assert (answer.status_code // 100, answer.json()["code"]) == (4, code)
+
+
+def test_the_proof_of_an_effect_discloses_no_other_effect(rig: Rig, fired):
+    guest = rig.admit("r-guest")
+    rig.write(*restricted("r-oven", guest, "telemetry/heat", "reported/alarm", "reported/none"))
+    for _ in range(KEPT_HEIGHTS):  # so that no state can prove the old value
+        rig.write(op.update_twin("r-oven", set={"none": 1}))
+    alarm, recipe = (f"/twins/r-oven/history/{e['update']['version']}" for e in fired["effects"])
+    assert proof_of(rig, alarm, guest)["kind"] == "transactions"
+    assert proof_of(rig, "/twins/r-oven/values/alarm", guest, at=fired["height"])
+    assert SECRET.encode().hex() in proof_of(rig, recipe)["bundle"]
+    assert rig.refusal(recipe, guest, proof="true") == (403, "ACCESS_DENIED")
+    assert proof_of(rig, f"/transactions/{fired['transaction_id']}")["kind"] == "transaction"
+    assert proof_of(rig, f"/blocks/{fired['height']}")["kind"] == "block"
