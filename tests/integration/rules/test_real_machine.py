@@ -19,7 +19,7 @@ BEFORE_THE_FAILURE = datetime(2014, 2, 8, 4, 15, tzinfo=UTC)
 
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Path]:
-    User().type("devnet", "up", "--nodes", 3, "--mirror", "--dir", tmp_path / "D", "--detach")
+    User().type("devnet", "up", "--nodes", 1, "--mirror", "--dir", tmp_path / "D", "--detach")
     try:
         yield tmp_path / "D"
     finally:

@@ -116,6 +116,8 @@ def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> N
             show = Step.SHOW_RULE.inline(rule=record.id)
             detail = f"{record.name} has {record.latest} versions, so name one, as in {record.id}"
             raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
+        if record.disabled:
+            raise LedgerError(Code.RULE_WITHDRAWN, record.id)
         warnings = await _misfit_warnings(ledger, record)
         warnings += await _rights_warnings(ledger, record.id, record.definition)
         if _member(connection) in record.accepted_by:
@@ -140,7 +142,7 @@ def _print_binding(
 ) -> None:
     member, scope = _member(connection), scope_text(definition)
     twins = f"{scope} while {member} owns it" if definition.twin_id else f"its twins of the {scope}"
-    verbs = ("would have accepted", "would bind") if dry_run else ("has accepted", "binds")
+    verbs = ("would accept", "would bind") if dry_run else ("has accepted", "binds")
     click.echo(f"{member} {verbs[0]} {version}, which {verbs[1]} {twins}.")
 
 
