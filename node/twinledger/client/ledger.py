@@ -25,7 +25,7 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.rules import Rules
+from twinledger.client.rules import RuleRegistry
 from twinledger.client.sending.feeding import results_of
 from twinledger.client.sending.pipeline import Pipeline, Source
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -66,7 +66,7 @@ class Ledger:
         self._past = Past(session, reads)
         self.twins: Twins = Twins(session, sender, reads, self._past)
         self.models: Models = Models(sender, reads)
-        self.rules: Rules = Rules(session, sender, reads, self.models)
+        self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 

@@ -54,7 +54,7 @@ class MissingRight:
 
 @dataclass(frozen=True, slots=True)
 class RuleRights:
-    """The outcome of `Rules.rights`.
+    """The outcome of `RuleRegistry.rights`.
 
     Attributes:
         twins: The twins that were examined: up to 10 of those that the rule would bind.

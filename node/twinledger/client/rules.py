@@ -39,7 +39,7 @@ _VERSION: Final = re.compile(r"[1-9][0-9]{0,8}")
 
 @dataclass(frozen=True, slots=True)
 class AddedRule:
-    """The outcome of `Rules.add`; after a dry run, the outcome that it would have.
+    """The outcome of `RuleRegistry.add`; after a dry run, the outcome that it would have.
 
     Attributes:
         id: The version that has this text, such as `acme/service@2`.
@@ -57,7 +57,7 @@ class AddedRule:
 
 
 @checked_methods
-class Rules:
+class RuleRegistry:
     """A ledger's rules, as `ledger.rules`. Every identity may read them; only admins change them.
 
     A rule is named `acme/service`, and one of its versions `acme/service@2`. A name without a

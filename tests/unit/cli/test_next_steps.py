@@ -118,7 +118,7 @@ def test_the_parser_accepts_every_step(step: Step, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(click.File, "convert", lambda _type, value, *_: value)
     (words,) = commands_in(str(step))
     assert step_of(words) is step
-    understand([PLACEHOLDER.sub("1", word) for word in words])
+    understand(["read" if word == "PERMISSION" else PLACEHOLDER.sub("1", word) for word in words])
 
 
 @pytest.mark.parametrize("code", WITH_COMMANDS)

@@ -34,7 +34,7 @@ from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.rule_rights import RuleRights
-from twinledger.client.rules import AddedRule, Rules, RuleSource
+from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.pipeline import Source
@@ -560,17 +560,17 @@ class SyncModels:
         return self._thread.iterate(self._async.list(prefix=prefix))
 
 
-class SyncRules:
-    """`Rules`, blocking."""
+class SyncRuleRegistry:
+    """`RuleRegistry`, blocking."""
 
-    def __init__(self, wrapped: Rules, thread: LoopThread) -> None:
+    def __init__(self, wrapped: RuleRegistry, thread: LoopThread) -> None:
         self._async = wrapped
         self._thread = thread
 
     def check(self, rule: RuleSource, *, timeout_seconds: Seconds | None = None) -> Checked:
         """Checks a rule against the ledger's models; returns its definition, types and explanation.
 
-        See `Rules.check`.
+        See `RuleRegistry.check`.
         """
         return self._thread.run(self._async.check(rule, timeout_seconds=timeout_seconds))
 
@@ -584,7 +584,7 @@ class SyncRules:
     ) -> AddedRule:
         """Checks a rule, and adds it as the next version of its name. That binds no twin yet.
 
-        See `Rules.add`.
+        See `RuleRegistry.add`.
         """
         return self._thread.run(
             self._async.add(rule, accept=accept, dry_run=dry_run, timeout_seconds=timeout_seconds)
@@ -593,7 +593,7 @@ class SyncRules:
     def accept(self, version: str, *, timeout_seconds: Seconds | None = None) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
-        See `Rules.accept`.
+        See `RuleRegistry.accept`.
         """
         return self._thread.run(self._async.accept(version, timeout_seconds=timeout_seconds))
 
@@ -602,7 +602,7 @@ class SyncRules:
     ) -> TransactionReceipt:
         """Frees this client's member's twins from a rule, whichever version it had accepted.
 
-        See `Rules.disable`.
+        See `RuleRegistry.disable`.
         """
         return self._thread.run(
             self._async.disable(name, everywhere=everywhere, timeout_seconds=timeout_seconds)
@@ -611,14 +611,14 @@ class SyncRules:
     def get(self, name: str, *, timeout_seconds: Seconds | None = None) -> RuleRecord:
         """Returns the version that is named, or else the rule's newest. It is proven as in `list`.
 
-        See `Rules.get`.
+        See `RuleRegistry.get`.
         """
         return self._thread.run(self._async.get(name, timeout_seconds=timeout_seconds))
 
     def list(self, name: str = "") -> Iterator[RuleRecord]:
         """Yields the newest version and the accepted ones of one rule, or of all rules by name.
 
-        See `Rules.list`.
+        See `RuleRegistry.list`.
         """
         return self._thread.iterate(self._async.list(name))
 
@@ -627,7 +627,7 @@ class SyncRules:
     ) -> RuleRights:
         """Returns the permissions that a version would lack on this client's member's twins.
 
-        See `Rules.rights`.
+        See `RuleRegistry.rights`.
         """
         return self._thread.run(
             self._async.rights(version, definition, timeout_seconds=timeout_seconds)
@@ -636,7 +636,7 @@ class SyncRules:
     def full_name(self, name: str) -> str:
         """Returns a name without a version with its member in front, or raises INVALID_RULE.
 
-        See `Rules.full_name`.
+        See `RuleRegistry.full_name`.
         """
         return self._async.full_name(name)
 
@@ -979,7 +979,7 @@ class SyncLedger:
         self._thread = thread
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
         self.models: SyncModels = SyncModels(wrapped.models, thread)
-        self.rules: SyncRules = SyncRules(wrapped.rules, thread)
+        self.rules: SyncRuleRegistry = SyncRuleRegistry(wrapped.rules, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 
