@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from tests.integration.single_node import SingleNode
+from tests.unit.execution.ruling import adopted, definition
 from tests.unit.ledger.refusals import refused
 from tests.unit.twins.models.build import command, model, prop, relationship, telemetry
 from twinledger.cli.root import root
@@ -420,3 +421,20 @@ def test_samples_and_totals_take_the_same_times_and_explain_a_wrong_name(world: 
     for name in ("samples", "totals"):
         printed = world.run("twin", name, "well", "levl", "--from", "now-1h", "--to", "now")
         assert printed.stderr == "well has no series levl; it has level.\n"
+
+
+def test_a_simulation_shows_the_effects_of_rules_but_nothing_of_a_hidden_twin(world: World):
+    def simulated() -> Simulation:
+        return world.operator.simulate(op.update_twin("ruled", set={"x": -1}))
+
+    rule = definition("when x < 0 then set y = x on feeds", scope='twin "ruled"')
+    fed = op.create_twin("ruled-tank", set={"secret": 1}), op.relate("ruled", "feeds", "ruled-tank")
+    world.admin.submit(op.create_twin("ruled"), *fed, *adopted(rule))
+    assert simulated().twins["ruled-tank"].reported == {"secret": 1, "y": -1}
+    world.admin.submit(hide("ruled-tank", "reported/secret"))
+    with refused(Code.ACCESS_DENIED):
+        simulated()
+    world.admin.submit(hide("ruled-tank"))
+    hidden = simulated()
+    assert [each.code for each in hidden.receipt.firings] == ["TWIN_NOT_FOUND"]
+    assert list(hidden.twins) == ["ruled"]

@@ -20,9 +20,10 @@ _BY_PACKAGE: Final = {
     "twins": "access access_rules change history policy reading records state_keys state_kinds "
     "tallies tree",
     "twins.models": "records",
-    "twins.rules": "evaluating expressions operands operators",
+    "twins.rules": "deciding definitions evaluating expressions operands operators records",
     "twins.operations": "guard lifecycle registry",
     "execution": "checks faults judge prepare results step transaction trees work",
+    "execution.rules": "book inputs rule_pass",
 }
 MODULES: Final = frozenset(
     f"twinledger.{package}.{name}"

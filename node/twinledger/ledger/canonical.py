@@ -271,6 +271,25 @@ class _Reader:
             return self._map(depth)
         raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
 
+    def pass_over(self, depth: int) -> None:
+        """Moves past a value without building it. Only its tags and lengths are checked."""
+        tag = self.raw[self._skip(1)]
+        if tag in (_STRING, _BYTES):
+            self._pass_over_sized()
+        elif tag in (_LIST, _MAP):
+            for _ in range(self._count(depth)):
+                if tag == _MAP:
+                    self._pass_over_sized()
+                self.pass_over(depth + 1)
+        elif tag > _MAP:
+            raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
+        elif tag > _TRUE:
+            self._skip(8)
+
+    def _pass_over_sized(self) -> None:
+        signed: int = read_i32_be(self.raw, self._skip(4))
+        self._skip(signed & 0xFFFF_FFFF)
+
     def key(self, prefix: bytes) -> None:
         """Reads exactly these bytes."""
         start = self.offset
@@ -419,23 +438,22 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        reader = self._reader_at(raw, position)
+        reader = _Reader(raw)
+        for earlier in range(position):
+            reader.field(self._prefixes[earlier], self._kinds[earlier])
         start = reader.offset
         value = reader.field(self._prefixes[position], self._kinds[position])
         return value, self._shorter_header + raw[_HEADER_BYTES:start] + raw[reader.offset :]
 
     def last(self, raw: bytes) -> bytes:
-        """Returns the encoding of such a map's last value, without decoding it.
+        """Returns the encoding of such a map's last value, without decoding any.
 
         Raises:
             LedgerError: MALFORMED.
         """
-        reader = self._reader_at(raw, len(self._prefixes) - 1)
-        reader.key(self._prefixes[-1])
-        return raw[reader.offset :]
-
-    def _reader_at(self, raw: bytes, position: int) -> _Reader:
         reader = _Reader(raw)
-        for earlier in range(position):
-            reader.field(self._prefixes[earlier], self._kinds[earlier])
-        return reader
+        for position, prefix in enumerate(self._prefixes):
+            if position:
+                reader.pass_over(1)
+            reader.key(prefix)
+        return raw[reader.offset :]

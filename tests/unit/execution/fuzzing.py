@@ -5,12 +5,13 @@
 Each interpreter comes to the same digest, compiled or not, whatever its hash seed and locale. The
 digest covers headers, and so roots and receipts, and the refusals with their details. An exception
 names its seed. Few hostile operations on twins are committed, so the first seeds also make ordinary
-traffic.
+traffic, with and without rules.
 """
 
 import hashlib
 import locale
 import sys
+from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
@@ -18,6 +19,7 @@ import nacl.bindings
 
 from tests.unit.execution.chain import Chain, judged
 from tests.unit.execution.hostile import Hostile, copied, founded
+from tests.unit.execution.rule_traffic import RuleTraffic
 from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from twinledger.compiled import FORM
 from twinledger.consensus import EntryKind
@@ -50,6 +52,15 @@ def execute(chain: Chain, payload: bytes, kind: EntryKind) -> Execution:
     return chain.newest
 
 
+def kinds_of_events(chain: Chain, payloads: Iterable[bytes]) -> set[str]:
+    """Executes blocks, and returns the kinds of their events."""
+    kinds = set[str]()
+    for payload in payloads:
+        done = execute(chain, payload, EntryKind.BLOCK)
+        kinds |= {event.kind for each in judged(done) for event in each.events}
+    return kinds
+
+
 def main(first_seed: int, transactions: int) -> None:
     """Runs seed after seed until there were so many transactions."""
     print(FORM)
@@ -65,9 +76,9 @@ def main(first_seed: int, transactions: int) -> None:
                     execute(chain, hostile.configuration(chain), EntryKind.CONFIGURATION)
             if seed < first_seed + SEEDS_WITH_TRAFFIC:
                 chain = copied(peopled)
-                for payload in mixed_blocks(chain, seed, ROUNDS):
-                    done = execute(chain, payload, EntryKind.BLOCK)
-                    events |= {event.kind for each in judged(done) for event in each.events}
+                events |= kinds_of_events(chain, mixed_blocks(chain, seed, ROUNDS))
+                chain = Chain()
+                events |= kinds_of_events(chain, RuleTraffic(seed).blocks(chain, ROUNDS))
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

@@ -19,6 +19,7 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
+from tests.unit.execution.ruling import adopt, adopted, definition
 from tests.unit.execution.test_transaction import BAD as BAD_TRANSACTIONS
 from tests.unit.ledger.wire import (
     admit,
@@ -42,9 +43,12 @@ from tests.unit.ledger.wire import (
 from tests.unit.twins.models.build import enum, model, prop
 from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
 from twinledger.client.operations import (
+    accept_rule,
+    add_rule,
     admit_identity,
     answer_command,
     bring_node,
+    disable_rule,
     propose,
     register_model,
     replace_node,
@@ -80,7 +84,9 @@ from twinledger.ledger.transaction import Signer, assemble, sign
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.operations.lifecycle import CreateTwin
 from twinledger.twins.operations.lifecycle import create as create_twin
+from twinledger.twins.operations.rules import ACCEPTED_MAX
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 LIMITS = replace(DEFAULT_LIMITS, max_properties=1, max_relationships=1, max_policy_rules=1)
@@ -131,6 +137,9 @@ OPERATIONS: dict[Code, Operation] = {
     Code.MODEL_VIOLATION: create("new", set_("x", 1), model="dtmi:utility:Empty;1"),
     Code.MIGRATION_OUTDATED: migrate("pump", "dtmi:utility:Empty;1"),
     Code.TWIN_DOES_NOT_FIT: migrate("pump", "dtmi:utility:Empty;1", properties=["reported/x"]),
+    Code.INVALID_RULE: add_rule(RuleDefinition()),
+    Code.WRONG_RULE_VERSION: add_rule(definition("require true"), 2),
+    Code.UNKNOWN_RULE: accept_rule("utility/ghost", 1),
     Code.IDENTITY_NOT_FOUND: revoke("utility/ghost"),
     Code.LAST_ADMIN: revoke("utility/admin"),
     Code.NODE_NOT_FOUND: update_node("ghost-1", peer_address="h:1"),
@@ -231,6 +240,32 @@ def answering_late(chain: Chain) -> bytes:
     return chain.sign(answer_command("pump", "reboot", 3))
 
 
+def after(chain: Chain, first: list[Operation], then: Operation) -> bytes:
+    assert chain.submit(*first).committed
+    return chain.sign(then)
+
+
+def one_rule_more(chain: Chain) -> bytes:
+    rules = [definition("require true", f"r{number}") for number in range(ACCEPTED_MAX + 1)]
+    *first, last = [each for rule in rules for each in adopted(rule)]
+    return after(chain, first, last)
+
+
+def under_rule(chain: Chain, text: str) -> bytes:
+    adopt(chain, text, scope='twin "pump"')
+    return chain.sign(update("pump", set_("x", [0] * 100)))
+
+
+ADD_RULE, WITHDRAW_RULE = (
+    add_rule(definition("require true")),
+    disable_rule("utility/rule", everywhere=True),
+)
+FAILURES_OF_RULES = {
+    Code.RULE_ERROR: "derive y = x / 0",
+    Code.NO_RELATED_TWIN: "when x != 1 then set y = 1 on fills",
+}
+"""These refuse a firing, never the transaction that caused it."""
+
 # What needs the state it meets, or another signer.
 GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.NOT_A_VOTER: lambda chain: chain.sign(withdraw(1), by=[signer("utility/op")]),
@@ -242,6 +277,11 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.MODEL_REQUIRED: without_model,
     Code.MODEL_UNRELATED: unrelated_model,
     Code.GUARDED_PART: whole_map,
+    Code.RULE_NOT_ACCEPTED: lambda chain: after(chain, [ADD_RULE], disable_rule("utility/rule")),
+    Code.RULE_WITHDRAWN: lambda chain: after(chain, [ADD_RULE, WITHDRAW_RULE], WITHDRAW_RULE),
+    Code.TOO_MANY_ACCEPTED: one_rule_more,
+    Code.RULE_VIOLATED: lambda chain: under_rule(chain, "require x == 1"),
+    Code.RULE_TOO_COSTLY: lambda chain: under_rule(chain, "require x.all(a, x.all(b, a == b))"),
     Code.TOO_MANY_COMMANDS: lambda chain: chain.sign(commanding(chain, 8)),
     Code.COMMAND_ANSWERED: answering_again,
     Code.COMMAND_EXPIRED: answering_late,
@@ -369,7 +409,13 @@ def chain(monkeypatch: pytest.MonkeyPatch) -> Chain:
     return chain
 
 
-@pytest.mark.parametrize("code", sorted(REJECTIONS))
+@pytest.mark.parametrize("code", FAILURES_OF_RULES)
+def test_every_failure_of_a_rule_can_be_triggered_and_leaves_its_cause(chain: Chain, code: Code):
+    (result,) = chain.append(under_rule(chain, FAILURES_OF_RULES[code]))
+    assert (result.outcome, [each.code for each in result.firings]) == ("COMMITTED", [code])
+
+
+@pytest.mark.parametrize("code", sorted(REJECTIONS - FAILURES_OF_RULES.keys()))
 def test_every_rejection_can_be_triggered_and_changes_nothing(chain: Chain, code: Code):
     raw = case(code)(chain)
     state = dict(chain.state.leaves)

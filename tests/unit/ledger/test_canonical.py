@@ -208,6 +208,16 @@ def test_a_form_takes_no_short_and_no_surplus_bytes():
         FORM.split(raw + b"\x00")
 
 
+@given(values, values)
+def test_a_form_finds_its_last_value_behind_any_other(first: Any, last: Any):
+    form = MapForm(a=object, b=object)
+    raw = form.encode(first, last)
+    assert form.last(raw) == encode(last)
+    for end in range(len(raw) - len(encode(last))):
+        with refused(Code.MALFORMED):
+            form.last(raw[:end])
+
+
 def test_a_form_knows_how_many_values_it_has():
     with pytest.raises(ValueError, match="size"):
         FORM.encode(None, True, 1)

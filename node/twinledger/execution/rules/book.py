@@ -18,6 +18,8 @@ from twinledger.twins.rules import records
 from twinledger.twins.rules.deciding import CAUSES
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
+_BYTES_PER_WORK: Final = 8
+_NODE_WORK: Final = 5
 _RULE_CHANGES: Final = frozenset({EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED})
 
 
@@ -29,17 +31,18 @@ class ActiveRule:
         member: The member that added it.
         author: The operator of that member as which it reads and writes.
         definition: Its content.
-        size: The bytes of its record.
+        work: The cost of reading it from the state.
     """
 
-    __slots__ = ("author", "definition", "member", "name", "size")
+    __slots__ = ("author", "definition", "member", "name", "work")
 
     def __init__(self, name: str, definition: Definition, size: int) -> None:
         self.name: Final = name
         self.member: Final[MemberName] = names.member_of(IdentityName(name))
         self.author: Final = IdentityRecord(IdentityName(name), b"", Role.OPERATOR)
         self.definition: Final = definition
-        self.size: Final = size
+        nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
+        self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
 
 
 class _Accepted:

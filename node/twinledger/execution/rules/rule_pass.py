@@ -40,8 +40,6 @@ from twinledger.v1.operation_pb2 import Operation
 
 _RULE_WORK: Final = 10
 """The cost of an accepted rule for each twin, even if it is withdrawn."""
-_RULE_BYTES_PER_WORK: Final = 8
-"""The bytes of the densest rule that are read for one unit of work, once in a transaction."""
 _POLICY_WORK: Final = 100
 """The cost of reading a largest policy."""
 _FIRING_WORK: Final = 200
@@ -116,7 +114,8 @@ class RulePass:
         self._before: Final = before
         self._context: Final = context
         self._events: Final = events
-        self._paid: Final[dict[str, ActiveRule]] = {}
+        self._paid: Final[set[str]] = set()
+        """The rules whose reading this transaction has paid for, cached or not."""
 
     def run(self, draft: Overlay, changed: list[Changed]) -> None:
         """Executes the rules of the changed twins on the transaction's draft.
@@ -151,8 +150,8 @@ class RulePass:
             rule = self._book.find(state, name)
             if rule is not None:
                 if name not in self._paid:
-                    self._paid[name] = rule
-                    self.budget.charge(rule.size // _RULE_BYTES_PER_WORK)
+                    self._paid.add(name)
+                    self.budget.charge(rule.work)
                 rules.append(rule)
         twin = changed.twin
         policy = load_policy(state, twin.twin_id)

@@ -19,7 +19,7 @@ from twinledger.v1 import rule_pb2
 
 ACCEPTED_MAX: Final = 16
 """The rules that a member may accept for one model, and for one twin."""
-_BYTE_WORK: Final = 2
+_BYTE_WORK: Final = 4
 """The cost of reading and storing a byte of the densest rule."""
 
 

@@ -48,6 +48,7 @@ class Budget:
         """Counts work, or raises RULE_TOO_COSTLY."""
         self.used += work
         if self.used > self.limit:
+            self.used = self.limit  # the refused work is not done
             detail = f"the rules of one transaction may cause work of {self.limit:,}"
             raise LedgerError(Code.RULE_TOO_COSTLY, detail)
 

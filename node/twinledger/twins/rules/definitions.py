@@ -131,14 +131,19 @@ class Definition:
         self.actions: Final = actions
 
     @property
-    def paths(self) -> tuple[str, ...]:
-        """All paths that it reads, those of its actions included, ascending."""
+    def expressions(self) -> list[Node]:
+        """All its expressions, those of its actions included."""
         nodes = [self.expression]
         for action in self.actions:
             nodes += [node for _, node in action.assignments]
             if action.value is not None:
                 nodes.append(action.value)
-        return tuple(sorted({path for node in nodes for path in node.paths}))
+        return nodes
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """All paths that they read, ascending."""
+        return tuple(sorted({path for node in self.expressions for path in node.paths}))
 
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds beside the scope."""

@@ -1,0 +1,55 @@
+"""The work of rules is bounded for an expression, a transaction and a block."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.execution.chain import Chain
+from tests.unit.execution.ruling import MODEL, adopt
+from tests.unit.ledger.wire import create, set_, update
+from twinledger.ledger.limits import DEFAULT_LIMITS
+
+TOUCH = update("pump", set_("x", 1))
+
+
+@pytest.fixture
+def chain() -> Chain:
+    """A block has work of 20,000, so the rules of a transaction have 10,000."""
+    chain = Chain(replace(DEFAULT_LIMITS, max_block_work=20_000))
+    assert chain.submit(create("pump", set_("text", "x" * 48_000), model=MODEL)).committed
+    return chain
+
+
+@pytest.mark.parametrize("kind", ["require {}", "derive y = {}", "when {} then raise high"])
+def test_an_expression_over_its_steps_rejects_the_transaction(kind: str):
+    chain = Chain()
+    chain.submit(create("pump", set_("items", list(range(100))), model=MODEL))
+    adopt(chain, kind.format("items.all(a, items.all(b, a + b >= 0))"))
+    assert chain.outcome(TOUCH) == "RULE_TOO_COSTLY"
+
+
+def test_reading_a_large_value_is_work_however_often_it_was_read_before(chain: Chain):
+    adopt(chain, "require has(reported.text)", "one")
+    assert chain.outcome(TOUCH) == "COMMITTED"
+    adopt(chain, "require has(reported.text)", "two")
+    assert chain.outcome(TOUCH) == "RULE_TOO_COSTLY"
+
+
+def test_a_firing_over_the_limit_rejects_the_transaction_and_is_no_refused_firing(chain: Chain):
+    adopt(chain, "when x == 1 then set y = text")
+    assert chain.outcome(TOUCH) == "RULE_TOO_COSTLY"
+
+
+def test_a_large_rule_costs_each_transaction_the_same_whether_it_is_cached_or_not(chain: Chain):
+    adopt(chain, f'when x == 2 then set y = "{"y" * 4_000}"')  # about 600, and 200 for the update
+    results = chain.append(*[chain.sign(TOUCH) for _ in range(30)])
+    assert sum(each.committed for each in results) in range(23, 27)
+
+
+@pytest.mark.parametrize("outcome", ["COMMITTED", "RULE_VIOLATED"])
+def test_a_block_whose_work_is_used_up_leaves_the_rest_for_the_next(chain: Chain, outcome: str):
+    adopt(chain, f"require has(reported.text) == {str(outcome == 'COMMITTED').lower()}")
+    raws = [chain.sign(TOUCH) for _ in range(6)]
+    assert [each.outcome for each in chain.append(*raws)] == [outcome] * 4 + ["BLOCK_FULL"] * 2
+    assert chain.newest.left_over == tuple(raws[4:])
+    assert [each.outcome for each in chain.append(*raws[4:])] == [outcome] * 2
