@@ -12,11 +12,13 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json, print_warnings
 from twinledger.client.rules import read_rule_file
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database.connecting import Database
@@ -100,7 +102,7 @@ def try_command(
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
     with closing(Database.open(files.database)) as database:
-        require_mirror(database, connection.target.trusted.chain_id)
+        _require_mirror(database, connection)
         print_warnings(_await_mirror(database, files, connection))
         ask = partial(_ask, database, identity.name, text)
         try:
@@ -116,8 +118,20 @@ def try_command(
             click.echo(f"With --each-sample: {_total(singly)}")
 
 
+def _require_mirror(database: Database, connection: Connection) -> None:
+    try:
+        require_mirror(database, connection.target.trusted.chain_id)
+    except LedgerError as error:
+        if error.code is not Code.CONFIG_INVALID:
+            raise
+        advice = "name your member's mirror with --dir or --database"
+        if devnet := connection.target.devnet:
+            advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts one"
+        raise LedgerError(error.code, f"{error.detail}; {advice}") from None
+
+
 def _ask(database: Database, identity: str, text: str, **options: Any) -> Trial:
-    with database.reading() as snapshot:
+    with database.reading(None) as snapshot:  # a trial limits its own work
         return try_rule(View.open(snapshot, identity, time.time_ns() // 1_000), text, **options)
 
 

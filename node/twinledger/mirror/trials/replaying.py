@@ -4,6 +4,7 @@ import heapq
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from copy import deepcopy
 from functools import cache, partial
 from itertools import groupby
 from operator import attrgetter
@@ -37,6 +38,7 @@ from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.deciding import CAUSES
 from twinledger.twins.rules.definitions import Definition, read_definition
 from twinledger.twins.rules.printing import print_rule
+from twinledger.v1.operation_pb2 import Operation
 
 WORK_MAX: Final = 4_000_000
 """The work of one trial. A step of an expression is 1."""
@@ -217,7 +219,7 @@ class _Replay:
         cause = select(schema.transactions.c.transaction_id).filter_by(
             height=update.height, transaction_index=update.transaction_index
         )
-        sentences = [describe(each, done=False) for each in judgement.operations]
+        sentences = [_sentence(each) for each in judgement.operations]
         self.outcomes.append(
             TrialOutcome(
                 verdict=judgement.verdict,
@@ -250,11 +252,7 @@ class _Replay:
         replayed, twins = self.counts.replayed, plural(self.twins, "twin", "twins")
         how = "each sample as a transaction of its own" if self._each_sample else "as recorded"
         yield f"Replayed {_count(replayed, 'transaction')} of {twins}, {how}."
-        if self.twins and not replayed:
-            yield (
-                "The period goes by the readings' own times, not by when they were recorded, and"
-                " none lies in it."
-            )
+        yield "The period goes by the readings' own times, not by when they were recorded."
         if self.unseen_samples:
             yield (
                 "A rule reads only the latest sample of a batch, so it would never have seen"
@@ -280,6 +278,13 @@ class _Replay:
             yield f"Left out {undecided} with a value that is pruned or too large."
         if self._cut_at:
             yield f"Cut short {self._cut_at}: choose a shorter period, or one twin."
+
+
+def _sentence(planned: Operation) -> str:
+    """Returns the words for an operation, without the time of the cause, which they all state."""
+    brief = deepcopy(planned)
+    getattr(brief, brief.WhichOneof("kind") or "").ClearField("observed_at_us")
+    return describe(brief, done=False)
 
 
 def _count(number: int, noun: str) -> str:
