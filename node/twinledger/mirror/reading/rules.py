@@ -48,6 +48,8 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100
+INPUTS_EXPLAINED: Final = 32
+"""The inputs of a firing that are looked up, so that no rule can make the list slow for all."""
 
 _HEADS: Final = schema.twin_rules.c
 _VERSIONS: Final = schema.rule_versions.c
@@ -109,7 +111,7 @@ class RuleInput:
         key: The path that the rule reads. A series stands for its latest sample.
         had_value: Whether there was a value before. If not, `before` is None.
         has_value: Whether there was one afterwards. If not, `after` is None.
-        known: False if the value is too large, or in a pruned block.
+        known: False if the value is too large, in a pruned block, or one of too many inputs.
     """
 
     key: str
@@ -357,7 +359,8 @@ def _explain(
     if definition.kind is RuleKind.WHEN:  # conditions do not see the effects of other `when`s
         acted = (i for i, u in enumerate(earlier) if is_when(u.origin.authors[0], definition_of))
         earlier = earlier[: next(acted, None)]
-    inputs, time_us = _inputs(view, definition.expression.paths, earlier)
+    paths = sorted(definition.expression.paths)
+    inputs, time_us = _inputs(view, paths[:INPUTS_EXPLAINED], earlier)
     signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
     readable_cause = next(history.disclosed(view, signed), None)
     effects = (u for u in updates if 0 < u.operation_index - row.position <= row.effects)
@@ -379,7 +382,7 @@ def _explain(
         code=row.code,
         detail=(row.detail or "") if view.visibility.whole else "",
         condition=print_expression(definition.expression.to_message()),
-        inputs=inputs,
+        inputs=(*inputs, *(RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])),
     )
 
 
@@ -414,5 +417,5 @@ def _inputs(
         for key in keys_holding(paths)
         if past(last, key).version >= first or key in recorded
     }
-    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in sorted(paths))
+    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in paths)
     return tuple(inputs), time_of_change(paths, before, after, written, block_time_us)

@@ -87,6 +87,7 @@ class Judge:
     def take(self, writes: Sequence[Write]) -> None:
         """Changes the values without judging them."""
         values = self._values = _Values(self._values)
+        self.counts.work += len(values)
         for write in writes:
             earlier = values.get(write.key)
             if not is_series(write.key):
@@ -123,14 +124,16 @@ class Judge:
             self._values = self._before
             return Judgement(Verdict.REJECTED, reason=error.summary)
         finally:
-            self.counts.work += budget.used
+            self.counts.work += budget.used + len(paths)
 
     def inputs(self) -> tuple[RuleInput, ...]:
-        """Returns the inputs of the last transaction that was judged."""
-        return tuple(
+        """Returns the inputs of the last transaction that was judged; their size is work."""
+        inputs = tuple(
             RuleInput.of(path, self._before.read(path), self._after.read(path))
             for path in sorted(self.definition.expression.paths)
         )
+        self.counts.work += sum(len(encode(each.before) + encode(each.after)) for each in inputs)
+        return inputs
 
     def _is_bound(self) -> bool:
         scope = self.definition.scope

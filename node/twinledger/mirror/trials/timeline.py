@@ -20,6 +20,7 @@ from twinledger.mirror.reading.view import View
 TWIN_FIELDS: Final = ("model", "retired")
 """The keys in `changes` that decide whether a rule binds a twin."""
 
+_CHARACTERS_PER_ROW: Final = 64
 _CHANGES: Final = schema.changes.c
 _SAMPLES: Final = schema.samples.c
 _UPDATES: Final = schema.updates.c
@@ -48,7 +49,7 @@ class Timeline:
     Attributes:
         keys: The properties and series that are followed. The reader may read them all.
         every_update: Whether updates that wrote none of them count too.
-        rows_read: The number of rows that `transactions` has read.
+        rows_read: The number of rows that `transactions` has read; a long value counts as several.
         cut_short: Whether `transactions` ended early, for lack of rows.
     """
 
@@ -81,14 +82,13 @@ class Timeline:
             *(_SAMPLES.version, _SAMPLES.series, _SAMPLES.time_us, _SAMPLES.number, _SAMPLES.json)
         ).where(*self._samples())
         changes = select(*CHANGE_COLUMNS).where(*self._changes())
-        tables = [
+        tables, ends = zip(
             self._rows(updates, [_UPDATES.version], versions, rows_max),
             self._rows(samples, [_SAMPLES.version, _SAMPLES.position], versions, rows_max),
             self._rows(changes, [_CHANGES.version, _CHANGES.key], versions, rows_max),
-        ]
-        self.rows_read = max(map(len, tables))
-        self.cut_short = self.rows_read > rows_max
-        end = min([rows[-1].version for rows in tables if len(rows) > rows_max] + [versions.stop])
+            strict=True,
+        )
+        end, self.cut_short = min(ends), min(ends) < versions.stop
         writes: defaultdict[int, list[Write]] = defaultdict(list)
         for row in tables[1]:
             sample = values.sample_of(row.number, row.json)
@@ -118,6 +118,16 @@ class Timeline:
 
     def _rows(
         self, query: Select[Any], order: list[Any], versions: range, rows_max: int
-    ) -> list[Row[Any]]:
+    ) -> tuple[list[Row[Any]], int]:
+        """Returns a table's rows in order, and the version before which they are complete."""
         query = query.where(order[0].between(versions.start, versions.stop - 1))
-        return [*self.view.rows(query.order_by(*order).limit(rows_max + 1))]
+        query = query.order_by(*order).limit(rows_max + 1).execution_options(yield_per=1_000)
+        rows, weight, has_json = [], 0, "json" in query.selected_columns
+        with self.view.connection.execute(query) as result:
+            for row in result:
+                rows.append(row)
+                weight += 1 + (len(row.json or "") // _CHARACTERS_PER_ROW if has_json else 0)
+                if weight > rows_max:
+                    break
+        self.rows_read = max(self.rows_read, weight)
+        return rows, rows[-1].version if weight > rows_max else versions.stop

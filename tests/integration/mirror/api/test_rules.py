@@ -1,14 +1,18 @@
 """Rules through REST: tried, posted as transactions, explained and proven."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 import requests
+from click.testing import CliRunner
 
 from tests.integration.mirror.api.rig import DAY_US, KEPT_HEIGHTS, Rig, restricted
 from tests.integration.mirror.api.test_posting import post
 from tests.integration.mirror.api.test_proofs import SECRET, proof_of
 from tests.unit.execution.ruling import adopted
+from twinledger.cli.root import root
+from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.mirror.api.rules import TEXT_BYTES_MAX
 from twinledger.rule_text import parse_rule
@@ -48,6 +52,20 @@ def test_a_posted_rule_fires_until_it_is_disabled_and_a_trial_shows_what_it_miss
     trial = post_text(rig, "/rules/try?since=2025-01-01", RULE).json()
     assert [each["time_us"] - DAY_US for each in trial["outcomes"]] == [1, 3]
     assert trial["outcomes"][0]["transaction_id"] == fired["transaction_id"]
+
+
+def test_the_command_tries_a_rule_on_the_database_of_a_members_mirror(rig: Rig, fired, tmp_path):
+    Identity(rig.node.admin.identity, rig.node.key).save(tmp_path / "key")
+    profile = replace(Profile.of_genesis(rig.node.genesis), key=tmp_path / "key")
+    profile.save(tmp_path / "profile.toml")
+    (tmp_path / "cold.rule").write_text(RULE)
+    words = f"rule try {tmp_path}/cold.rule --since 2025-01-01 --profile {tmp_path}/profile.toml"
+    done = CliRunner().invoke(root, [*words.split(), "--database", rig.database_url])
+    assert f"1 January 2025 at 00:00:00 UTC, r-oven (block {fired['height']})" in done.stdout
+    assert "telemetry/heat went from 50.0 to 30.0\n  set r-oven's alarm to 30.0\n" in done.stdout
+    assert (done.exit_code, "It would have fired 2 times.\n" in done.stdout) == (0, True)
+    failed = CliRunner().invoke(root, [*words.split(), "--dir", str(tmp_path)])
+    assert (failed.exit_code, "name your member's mirror" in failed.stderr) == (1, True)
 
 
 @pytest.mark.parametrize(
