@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Row, Select, func, select
 
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
@@ -66,9 +65,9 @@ class Timeline:
             self._span(_CHANGES, self._changes(), period.includes(_CHANGES.time_us)),
             self._span(_SAMPLES, self._samples(), period.includes(_SAMPLES.time_us)),
         ]
-        if self.every_update:  # samples have times of their own
-            others = (_UPDATES.kind != EventKind.SAMPLES_RECORDED.value, period.includes(_OWN_TIME))
-            queries.append(self._span(_UPDATES, [_UPDATES.twin_id == self.twin_id], *others))
+        if self.every_update:
+            of_twin = [_UPDATES.twin_id == self.twin_id]
+            queries.append(self._span(_UPDATES, of_twin, period.includes(_OWN_TIME)))
         ends = [end for query in queries for end in self.view.row(query) if end is not None]
         return range(min(ends), max(ends) + 1) if ends else range(0)
 
@@ -82,21 +81,22 @@ class Timeline:
             *(_SAMPLES.version, _SAMPLES.series, _SAMPLES.time_us, _SAMPLES.number, _SAMPLES.json)
         ).where(*self._samples())
         changes = select(*CHANGE_COLUMNS).where(*self._changes())
-        tables, ends = zip(
+        read = [
             self._rows(updates, [_UPDATES.version], versions, rows_max),
             self._rows(samples, [_SAMPLES.version, _SAMPLES.position], versions, rows_max),
             self._rows(changes, [_CHANGES.version, _CHANGES.key], versions, rows_max),
-            strict=True,
-        )
-        end, self.cut_short = min(ends), min(ends) < versions.stop
+        ]
+        update_rows, sample_rows, change_rows = (rows for rows, _ in read)
+        end = min(version for _, version in read)
+        self.cut_short = end < versions.stop
         writes: defaultdict[int, list[Write]] = defaultdict(list)
-        for row in tables[1]:
+        for row in sample_rows:
             sample = values.sample_of(row.number, row.json)
             writes[row.version].append(Write(SERIES_PREFIX + row.series, sample, row.time_us))
-        for row in tables[2]:
+        for row in change_rows:
             value = changed_value(self.view, self.twin_id, row)
             writes[row.version].append(Write(row.key, value, row.time_us))
-        for _, rows in groupby(tables[0], attrgetter("height", "transaction_index")):
+        for _, rows in groupby(update_rows, attrgetter("height", "transaction_index")):
             transaction = [Update(row, writes.pop(row.version, [])) for row in rows]
             if transaction[-1].row.version >= end:
                 return
