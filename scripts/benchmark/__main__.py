@@ -25,6 +25,7 @@ COMMANDS: Final = {
     "disk": "parts.disk",
     "models": "parts.models",
     "proofs": "parts.proofs",
+    "rules": "parts.rules",
     "trees": "parts.trees",
     "votes": "parts.votes",
 }

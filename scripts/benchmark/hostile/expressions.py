@@ -55,7 +55,7 @@ def _repeated(work: Flat) -> Node:
 
 
 _WORK: dict[str, Flat] = {
-    "missing properties": _call("||", *[_read("absent")] * 900),
+    "missing properties": _call("||", *[_read("absent")] * 800),
     "wrong types": _call("||", *[_call("<", _literal(1), _literal(""))] * 300),
     "deepest negation": _chain("neg", _literal(2**63 - 1)),
     "deepest abs": _chain("abs", _literal(-0.5)),

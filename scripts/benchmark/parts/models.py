@@ -8,30 +8,20 @@ are small, so that some runs are undisturbed even on a busy machine.
 """
 
 import tempfile
-import time
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
+from scripts.benchmark.chain import Chain
+from scripts.benchmark.parts.updates import TWINS, append, update_us
 from twinledger.client import operations as op
-from twinledger.consensus import EntryKind
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Block, Parent
-from twinledger.execution.step import step
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.receipt import Receipt
 from twinledger.twins.models import compile_model, read_model
 from twinledger.twins.models.table import TABLE_BYTES_MAX
 from twinledger.v1.model_pb2 import Model
-from twinledger.v1.operation_pb2 import Operation
 
 GOAL_US: Final = 10
-_TWINS: Final = 10
-_ROUNDS: Final = 1_500
 _ROOM_BYTES: Final = 1_000
 """The room that `largest_model` leaves for the lines of those that extend it."""
 
@@ -72,32 +62,6 @@ def largest_model(model_id: str) -> Model:
     return model
 
 
-def _body(chain: Chain, operations: list[Operation]) -> bytes:
-    height = chain.height + 1
-    signed = [chain.sign(height, each, salt=salt) for salt, each in enumerate(operations)]
-    return encode_body(TIME_US + height * BLOCK_US, signed)
-
-
-def _update_us(chain: Chain, groups: int) -> list[float]:
-    """Returns the least thread time of an update, for each group of twins."""
-    chain_id, store = chain.genesis.chain_id, chain.stores.chain
-    parent, blocks = Parent.of(store.header(chain.height)), []
-    for group in range(groups):
-        updates = [op.update_twin(f"{group}-{n}", set={"flow": n / 2}) for n in range(_TWINS)]
-        block = Block.decode(1, EntryKind.BLOCK, _body(chain, updates))
-        prepared = [prepare(raw, DEFAULT_LIMITS, chain_id) for raw in block.body.transactions]
-        blocks.append((block, prepared))
-    least_s = [float("inf")] * groups
-    for _ in range(_ROUNDS):
-        for group, (block, prepared) in enumerate(blocks):
-            started = time.thread_time()
-            done = step(parent, store, block, chain_id, prepared=prepared)
-            least_s[group] = min(least_s[group], time.thread_time() - started)
-            if not all(Receipt.decode(raw).committed for raw in done.receipts):
-                raise click.ClickException(f"an update was refused: {done.refusals[0].code}")
-    return [seconds / _TWINS * 1e6 for seconds in least_s]
-
-
 @click.command()
 def main() -> None:
     """Prints the time of an update without a model, and what models of three sizes add."""
@@ -110,13 +74,13 @@ def main() -> None:
     twins = [
         op.create_twin(f"{group}-{number}", model=label, set={"flow": 0.0})
         for group, label in enumerate(labels)
-        for number in range(_TWINS)
+        for number in range(TWINS)
     ]
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
         chain = Chain.create(Path(folder) / "data")
         operations = [*map(op.register_model, models.values()), *twins]
-        chain.extend([(EntryKind.BLOCK, _body(chain, operations))])
-        unchecked, *checked = _update_us(chain, len(labels))
+        append(chain, operations)
+        unchecked, *checked = update_us(chain, range(len(labels)))
         chain.close()
     click.echo(f"\nThe price of a model check (goal: under {GOAL_US} us an update)\n")
     click.echo("| model | us an update | us more |\n|---|--:|--:|")

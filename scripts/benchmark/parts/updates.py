@@ -1,0 +1,73 @@
+"""Times the execution of small blocks on a real chain, without their signatures."""
+
+import time
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import click
+
+from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
+from twinledger.client import operations as op
+from twinledger.consensus import EntryKind
+from twinledger.execution.prepare import prepare
+from twinledger.execution.results import Block, Execution, Parent
+from twinledger.execution.step import step
+from twinledger.ledger.block import encode_body
+from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.receipt import Receipt
+from twinledger.v1.operation_pb2 import Operation
+
+TWINS: Final = 10
+"""The twins of a group, whose ids are GROUP-NUMBER."""
+_ROUNDS: Final = 1_500
+
+
+def _body(chain: Chain, operations: Iterable[Operation]) -> bytes:
+    height = chain.height + 1
+    signed = [chain.sign(height, each, salt=salt) for salt, each in enumerate(operations)]
+    return encode_body(TIME_US + height * BLOCK_US, signed)
+
+
+def _require_committed(done: Execution) -> None:
+    if not all(Receipt.decode(raw).committed for raw in done.receipts):
+        raise click.ClickException(f"a transaction was refused: {done.refusals[:1]}")
+
+
+def append(chain: Chain, operations: Iterable[Operation]) -> None:
+    """Adds a block with one transaction for each operation. All must take effect."""
+    (done,) = chain.extend([(EntryKind.BLOCK, _body(chain, operations))])
+    _require_committed(done)
+
+
+class NextBlock:
+    """A block of one transaction for each operation, which is executed but never stored."""
+
+    def __init__(self, chain: Chain, operations: Iterable[Operation]) -> None:
+        self._chain_id, self._store = chain.genesis.chain_id, chain.stores.chain
+        self._parent = Parent.of(self._store.header(chain.height))
+        self._block = Block.decode(1, EntryKind.BLOCK, _body(chain, operations))
+        transactions = self._block.body.transactions
+        self._prepared = [prepare(raw, DEFAULT_LIMITS, self._chain_id) for raw in transactions]
+
+    def execute(self) -> tuple[float, Execution]:
+        """Returns the thread's seconds for it, and the result."""
+        state, started = self._store.parent_state, time.thread_time()
+        done = step(self._parent, state, self._block, self._chain_id, prepared=self._prepared)
+        return time.thread_time() - started, done
+
+
+def update_us(chain: Chain, groups: Iterable[int], twins: int = TWINS) -> Sequence[float]:
+    """Returns the least time of an update of `flow`, for each group of twins, taking turns."""
+    blocks = [
+        NextBlock(
+            chain, [op.update_twin(f"{group}-{n}", set={"flow": n / 2}) for n in range(twins)]
+        )
+        for group in groups
+    ]
+    least_s = [float("inf")] * len(blocks)
+    for _ in range(_ROUNDS * TWINS // twins):
+        for number, block in enumerate(blocks):
+            seconds, done = block.execute()
+            least_s[number] = min(least_s[number], seconds)
+            _require_committed(done)
+    return [seconds / twins * 1e6 for seconds in least_s]
