@@ -271,25 +271,6 @@ class _Reader:
             return self._map(depth)
         raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
 
-    def pass_over(self, depth: int) -> None:
-        """Moves past a value without building it. Only its tags and lengths are checked."""
-        tag = self.raw[self._skip(1)]
-        if tag in (_STRING, _BYTES):
-            self._pass_over_sized()
-        elif tag in (_LIST, _MAP):
-            for _ in range(self._count(depth)):
-                if tag == _MAP:
-                    self._pass_over_sized()
-                self.pass_over(depth + 1)
-        elif tag > _MAP:
-            raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
-        elif tag > _TRUE:
-            self._skip(8)
-
-    def _pass_over_sized(self) -> None:
-        signed: int = read_i32_be(self.raw, self._skip(4))
-        self._skip(signed & 0xFFFF_FFFF)
-
     def key(self, prefix: bytes) -> None:
         """Reads exactly these bytes."""
         start = self.offset
@@ -358,6 +339,32 @@ class _Reader:
             item = self.value(depth + 1)
             entries[_text(key)] = item
         return entries
+
+
+def _end_of_value(raw: bytes, start: int, depth: int = 1) -> int:
+    """Returns the offset after a value, without building it. It checks only tags and lengths."""
+    if start >= len(raw):
+        raise _too_short()
+    tag = raw[start]
+    if tag <= _TRUE:
+        return start + 1
+    if tag in (_INT, _DOUBLE, _TIMESTAMP):
+        return start + 9
+    size, end = _size_at(raw, start + 1), start + _HEADER_BYTES
+    if tag in (_STRING, _BYTES):
+        return end + size
+    if tag > _MAP or depth >= MAX_DEPTH:
+        raise LedgerError(Code.MALFORMED, "a canonical value is of no known kind, or too deep")
+    for _ in range(size):
+        end = _end_of_value(raw, end + 4 + _size_at(raw, end) if tag == _MAP else end, depth + 1)
+    return end
+
+
+def _size_at(raw: bytes, start: int) -> int:
+    if start + 4 > len(raw):
+        raise _too_short()
+    signed: int = read_i32_be(raw, start)
+    return signed & 0xFFFF_FFFF
 
 
 def _text(raw: bytes) -> str:
@@ -451,9 +458,10 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        reader = _Reader(raw)
-        for position, prefix in enumerate(self._prefixes):
-            if position:
-                reader.pass_over(1)
-            reader.key(prefix)
-        return raw[reader.offset :]
+        offset = 0
+        for prefix in self._prefixes:
+            start = _end_of_value(raw, offset) if offset else 0
+            offset = start + len(prefix)
+            if raw[start:offset] != prefix:
+                raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
+        return raw[offset:]

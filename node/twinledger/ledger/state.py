@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, Protocol, TypeVar
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, Protocol
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, decode
 from twinledger.ledger.errors import Code, LedgerError
-
-V = TypeVar("V")
 
 
 class StateView(Protocol):
@@ -139,26 +137,35 @@ def decode_leaf(raw: bytes) -> CanonicalValue:
         LedgerError: DATA_DAMAGED: unlike untrusted input, these bytes can only be wrong by
             corruption.
     """
-    return _undamaged(decode, raw)
+    try:
+        return decode(raw)
+    except LedgerError as error:
+        raise _damaged(error) from None
 
 
 def split_leaf(form: MapForm, raw: bytes) -> list[Any]:
     """Returns the values of a map that execution wrote in this form, or raises DATA_DAMAGED."""
-    return _undamaged(form.split, raw)
+    try:
+        return form.split(raw)
+    except LedgerError as error:
+        raise _damaged(error) from None
 
 
 def take_out_of_leaf(form: MapForm, raw: bytes, position: int) -> tuple[Any, bytes]:
     """Returns one value of such a map and the map without it, or raises DATA_DAMAGED."""
-    return _undamaged(form.take_out, raw, position)
+    try:
+        return form.take_out(raw, position)
+    except LedgerError as error:
+        raise _damaged(error) from None
 
 
 def last_of_leaf(form: MapForm, raw: bytes) -> bytes:
     """Returns the encoded last value of such a map, or raises DATA_DAMAGED."""
-    return _undamaged(form.last, raw)
-
-
-def _undamaged(read: Callable[..., V], *arguments: Any) -> V:
     try:
-        return read(*arguments)
+        return form.last(raw)
     except LedgerError as error:
-        raise LedgerError(Code.DATA_DAMAGED, f"in the state, {error.detail}") from None
+        raise _damaged(error) from None
+
+
+def _damaged(error: LedgerError) -> LedgerError:
+    return LedgerError(Code.DATA_DAMAGED, f"in the state, {error.detail}")

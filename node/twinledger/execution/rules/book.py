@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.ledger import names
@@ -32,9 +33,10 @@ class ActiveRule:
         author: The operator of that member as which it reads and writes.
         definition: Its content.
         work: The cost of reading it from the state.
+        paid_by: The index of the last transaction that paid for that. Each pays once.
     """
 
-    __slots__ = ("author", "definition", "member", "name", "work")
+    __slots__ = ("author", "definition", "member", "name", "paid_by", "work")
 
     def __init__(self, name: str, definition: Definition, size: int) -> None:
         self.name: Final = name
@@ -43,6 +45,7 @@ class ActiveRule:
         self.definition: Final = definition
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
+        self.paid_by = -1
 
 
 class _Accepted:
@@ -88,9 +91,11 @@ class RuleBook:
 
     def find(self, state: Overlay, name: str) -> ActiveRule | None:
         """Returns an accepted version; None if it is withdrawn or its member was removed."""
-        if name not in self._rules:
-            self._rules[name] = self._load(state, name)
-        return self._rules[name]
+        rule = self._rules.get(name)
+        if rule is None and name not in self._rules:
+            offer_interpreter_lock()
+            rule = self._rules[name] = self._load(state, name)
+        return rule
 
     def _load(self, state: Overlay, name: str) -> ActiveRule | None:
         rule, version = records.split_version_name(name)
@@ -122,16 +127,19 @@ class Changed:
 
 def changed_twins(book: RuleBook, state: Overlay, events: list[Event]) -> list[Changed]:
     """Returns the twins with rules among the subjects of events, in the order of their first."""
-    changed: dict[str, Changed] = {}
+    changed: list[Changed] = []
+    by_id: dict[str, Changed] | None = None if len(events) == 1 else {}  # most have one
     for position, event in enumerate(events):
         if event.kind not in CAUSES:
             continue
-        earlier = changed.get(event.subject)
+        earlier = None if by_id is None else by_id.get(event.subject)
         if earlier is not None:
             earlier.last_operation = position
             continue
         twin = load_twin(state, TwinId(event.subject))
         accepted = book.accepted_for(state, twin)
         if accepted and not twin.retired:
-            changed[event.subject] = Changed(twin, accepted, position)
-    return list(changed.values())
+            changed.append(Changed(twin, accepted, position))
+            if by_id is not None:
+                by_id[event.subject] = changed[-1]
+    return changed

@@ -22,6 +22,8 @@ _RECORD_BYTES_PER_WORK: Final = 8
 """The bytes of the densest record that are decoded for one unit of work."""
 _RELATED_WORK: Final = 50
 _SERIES: Final = "telemetry/"
+_UNREAD: Final = object()
+_FORBIDDEN: Final = object()
 
 
 class Leaf:
@@ -66,9 +68,9 @@ class Inputs:
 
     def read(self, path: str) -> object:
         """Returns the value at a path, or `MISSING`; raises EvaluationError if it is forbidden."""
-        if path not in self._values:
-            self._values[path] = self._load_value(path)
-        value = self._values[path]
+        value = self._values.get(path, _UNREAD)
+        if value is _UNREAD:
+            value = self._values[path] = self._load_value(path)
         if value is _FORBIDDEN:
             raise EvaluationError(f"{self._rule.member} may not read {path}")
         return value
@@ -153,6 +155,3 @@ class Inputs:
             return self._rule.member == access.owner
         self._budget.charge(rules_work(path, 1))
         return access.decide(self._rule.author, Permission.READ, path).allowed
-
-
-_FORBIDDEN: Final = object()

@@ -114,8 +114,6 @@ class RulePass:
         self._before: Final = before
         self._context: Final = context
         self._events: Final = events
-        self._paid: Final[set[str]] = set()
-        """The rules whose reading this transaction has paid for, cached or not."""
 
     def run(self, draft: Overlay, changed: list[Changed]) -> None:
         """Executes the rules of the changed twins on the transaction's draft.
@@ -145,12 +143,11 @@ class RulePass:
     def _bind(self, state: Overlay, changed: Changed) -> _Bound:
         rules = []
         for name in changed.accepted:
-            offer_interpreter_lock()
             self.budget.charge(_RULE_WORK)
             rule = self._book.find(state, name)
             if rule is not None:
-                if name not in self._paid:
-                    self._paid.add(name)
+                if rule.paid_by != self._context.transaction_index:
+                    rule.paid_by = self._context.transaction_index
                     self.budget.charge(rule.work)
                 rules.append(rule)
         twin = changed.twin
