@@ -1,10 +1,11 @@
-"""A small ledger for the explorer's tests: chargers, a van, and a twin full of hostile text.
+"""A small ledger for the explorer's tests: chargers, a van, a boiler with rules, and hostile text.
 
 Yesterday charger-1 gave 10 kW all day, 240 kWh. charger-2 gave 50 kW for four hours, 200 kWh: the
 higher mean, but the lower amount.
 """
 
 import asyncio
+import json
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +19,7 @@ from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.roles import Role
 from twinledger.mirror.web import logins
 from twinledger.mirror.web.settings import LOGINS_FILE
+from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 
 HOUR_US = 3_600_000_000
@@ -26,6 +28,15 @@ LOGINS = {"ada": "utility/admin", "guest": "maintenance/guest", "meter": "utilit
 """The guest may read no twin."""
 MARKUP = "<img src=//evil.example/x onerror=hit()></script>{{hit()}}${hit()}`\"'{c}**b**"
 CHARGER = "dtmi:utility:Charger;1"
+_QUOTED = json.dumps(MARKUP)
+_RULES = (
+    f"""rule cold for model "Boiler" when telemetry.temperature < 40 && state != {_QUOTED}
+    then create "WorkOrder" related by concerns with reason = {_QUOTED} + "\\u202e"
+    raise cold({_QUOTED})""",
+    """rule stop for twin "boiler-1" when telemetry.temperature < 39
+    then send stop on feeds within 5m""",
+)
+"""Both fire at the boiler's last reading. The second fails, because the boiler feeds nothing."""
 _MODEL = {
     "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
     "@id": CHARGER,
@@ -42,12 +53,13 @@ _MODEL = {
 
 @dataclass(frozen=True)
 class Depot:
-    """Where things are: the hostile twin's transaction, its block, and the last block."""
+    """The hostile twin's transaction and block, the last block, and the cause of the firings."""
 
     transaction_id: str
     hostile_height: int
     height: int
     yesterday_us: int
+    cause_id: str
 
 
 def add_logins(folder: Path) -> None:
@@ -73,6 +85,7 @@ async def _fill(layout: Layout) -> Depot:
         await ledger.models.add(_MODEL)
         await _create(ledger, start_us)
         hostile = await _add_hostile(ledger)
+        cause = await _add_boiler(ledger, start_us)
         change = ChangeRules((("admit_member_percent", 75),))
         await ledger.submit(op.propose((await ledger.consortium()).plan(change).ground, change))
     async with connect(profile=layout.profile, identity=meter) as ledger:
@@ -80,7 +93,7 @@ async def _fill(layout: Layout) -> Depot:
             readings = [(start_us + n * HOUR_US, power + n % 2 * 2 - 1) for n in range(hours)]
             records = [op.record(twin_id, {"power": [each]}) for each in readings]
             last = await ledger.submit(*records, certified=True)
-    return Depot(hostile.transaction_id.hex(), hostile.height, last.height, start_us)
+    return Depot(hostile.transaction_id.hex(), hostile.height, last.height, start_us, cause)
 
 
 async def _create(ledger: Ledger, start_us: int) -> None:
@@ -92,6 +105,19 @@ async def _create(ledger: Ledger, start_us: int) -> None:
         op.relate("charger-1", "charges", "van-1", observed_at=start_us + HOUR_US),
         op.put_rule("van-1", op.rule("everyone:device", [Permission.WRITE], path="reported")),
     )
+
+
+async def _add_boiler(ledger: Ledger, start_us: int) -> str:
+    """Returns the id of the transaction that makes the rules fire."""
+    rules = [parse_rule(text) for text in _RULES]
+    await ledger.submit(
+        op.create_twin("boiler-1", set={"state": "on"}, model="Boiler"),
+        op.record("boiler-1", {"temperature": [(start_us, 41.5)]}),
+        *map(op.add_rule, rules),
+        *(op.accept_rule(f"utility/{each.name}", 1) for each in rules),
+    )
+    cold = await ledger.submit(op.record("boiler-1", {"temperature": [(start_us + HOUR_US, 38.5)]}))
+    return cold.transaction_id.hex()
 
 
 async def _add_hostile(ledger: Ledger):

@@ -41,6 +41,8 @@ PAGES = {
     "/blocks": "Block 1",
     "/blocks/{hostile_height}": "admin of utility",
     "/transactions/{transaction_id}": "onerror=hit()",
+    "/rules": "every Boiler",
+    "/rules/utility/cold": "onerror=hit()",
     "/members": "maintenance-1",
     "/proposals": "Set admit_member_percent to 75",
     "/proposals/1": "has not voted",
@@ -179,6 +181,29 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(card(page, "History")).to_contain_text("mileage 1,000 to 1,250")
 
 
+def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, page):
+    page.set_viewport_size(PHONE)
+    site.open(page, f"/transactions/{site.depot.cause_id}")
+    failed, fired = card(page, "What rules did then").locator(".firing").all()
+    expect(failed).to_contain_text("utility/stop@1 failed for boiler-1")
+    expect(failed).to_contain_text("NO_RELATED_TWIN")
+    expect(fired).to_contain_text("temperature went from 41.5 to 38.5")
+    fired.get_by_role("link", name=re.compile("^cold-")).first.click()
+    expect(card(page, "Values").get_by_role("link", name="utility/cold@1")).to_be_visible()
+    card(page, "History").get_by_role("link", name="why?").first.click()
+    firings = card(page, "Firings after one cause")
+    expect(card(page, "What it does")).to_contain_text("temperature is below 40")
+    expect(firings).to_contain_text("a transaction by admin of utility")
+
+    firings.get_by_role("link", name="boiler-1").first.click()
+    expect(card(page, "Rules")).to_contain_text(re.compile("cold@1fired .*stop@1failed "))
+    expect(card(page, "Events")).to_contain_text(f"cold ({MARKUP})")
+    card(page, "Events").get_by_role("button", name="Verify").click()
+    expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
+    assert page.locator("main img, main script, main b").count() == 0
+    assert not scrolls_sideways(page)
+
+
 def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
     change = "update samples set number = number + ? where twin_id = 'charger-2' and time_us = ?"
     with closing(_database(site.mirror)) as database:
@@ -224,6 +249,9 @@ def test_a_login_sees_only_what_its_identity_may_read(site, page):
     assert "charger" not in page.content()
     site.open(page, "/twins/charger-1", "guest")
     expect(page.get_by_role("heading", level=1)).to_have_text("Not found")
+    site.open(page, "/rules/utility/cold", "guest")
+    expect(card(page, "Firings")).to_contain_text("No firing that you may see")
+    assert "boiler-1" not in page.content()
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_label("Password")).to_be_visible()
     del site.cookies["guest"]
@@ -249,6 +277,9 @@ def test_no_address_breaks_a_page(site, page):
         *("/members?member=@", "/twins/@", "/twins/van-1?at=@", "/twins/hostile?chart=@&values=@"),
         *("/twins?q=@", "/twins?model=@&owner=@", "/twins?sort=@", "/compare?of=@&by=@&q=@"),
         *("/compare?period=custom&from=@", "/compare?period=custom&to=@"),
+        *("/rules?after=@", "/rules/@/@", "/rules/utility/cold?version=@"),
+        *("/rules/utility/cold?twin=@", "/rules/utility/cold?after=@"),
+        "/rules/utility/cold?cause=@",
     )
     for form, text in product(forms, (MARKUP, "\0", str(INT_MAX), str(-INT_MAX), "9" * 18, "²")):
         answer = page.request.get(site.mirror.url + form.replace("@", quote(text, safe="")))
@@ -284,7 +315,7 @@ def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
     with devnet_aside(tmp_path / "D", 2) as net, MirrorRun(net.layout, tmp_path / "m") as mirror:
         mirror.wait_for(aside(submit, net.layout, *cars, *parts).height)
         texts = {}
-        for path in ("/", "/twins/wheel", "/compare"):
+        for path in ("/", "/twins/wheel", "/compare", "/rules"):
             visit(page, mirror.url + path)
             texts[path] = page.inner_text("main")
         page.close()
@@ -292,6 +323,7 @@ def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
     assert "no model" not in texts["/"] + texts["/twins/wheel"]
     assert texts["/twins/wheel"].count("It is part of") == 1
     assert "car-1 had the highest mean seats" in texts["/compare"]
+    assert "No member has added a rule yet" in texts["/rules"]
     assert "So had car-2." in texts["/compare"]
 
 

@@ -281,6 +281,14 @@ updates: Final = _table(
     _required("block_time_us", BigInteger),
     Index("updates_by_height", "height", "transaction_index", "operation_index"),
 )
+_IS_EVENT: Final = updates.c.kind == "EVENT_RAISED"
+Index(
+    "events_by_twin",
+    updates.c.twin_id,
+    updates.c.version,
+    sqlite_where=_IS_EVENT,
+    postgresql_where=_IS_EVENT,
+)
 changes: Final = _table(
     # Every value that a twin's part has had. The last row of a key equals the state tables.
     "changes",

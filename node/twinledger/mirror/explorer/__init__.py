@@ -2,8 +2,8 @@
 
 Read in this order: `words` and `units` (numbers and times for people), `elements` (the few kinds of
 element, which take any text as text), `visit` (one open page: its questions, its address, its parts
-that reload), `frame` (the shell around every page), then `slider`, `charts`, `claims` and
-`verifying`, and `pages`, which `mounting` lists. All of the look is in ``explorer.css``.
+that reload), `frame` (the shell around every page), then `slider`, `charts`, `listings`,
+`claims` and `verifying`, and `pages`, which `mounting` lists. The look is in ``explorer.css``.
 """
 
 from twinledger.mirror.explorer.mounting import mount

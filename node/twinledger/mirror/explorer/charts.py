@@ -41,7 +41,7 @@ class TimeChart:
         points: Iterable[tuple[int, float | None]],
         *,
         span_us: tuple[int, int] | None = None,
-        mark_us: int | None = None,
+        marks_us: Iterable[int] = (),
         stepped: bool = False,
     ) -> None:
         """Draws times and numbers, where None is a gap.
@@ -49,7 +49,7 @@ class TimeChart:
         Args:
             points: In order of time. Those beyond the calendar are left out.
             span_us: The ends of the axis; by default those of the points.
-            mark_us: The time of a slider, drawn as a vertical line.
+            marks_us: Times to draw as vertical lines: a slider's, or those of firings.
             stepped: Whether a value holds until the next one, as a property's does.
         """
         data = [
@@ -58,7 +58,7 @@ class TimeChart:
             if _in_calendar(time_us)
         ]
         ends = [each // 1000 if _in_calendar(each) else None for each in span_us or ()]
-        marks = [] if mark_us is None or not _in_calendar(mark_us) else [{"xAxis": mark_us // 1000}]
+        marks = [{"xAxis": each // 1000} for each in marks_us if _in_calendar(each)]
         options = self._chart.options
         options["xAxis"].update(zip(("min", "max"), ends or (None, None), strict=True))
         options["series"][0].update(

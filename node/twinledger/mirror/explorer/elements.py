@@ -13,7 +13,9 @@ from urllib.parse import quote, urlencode
 from nicegui.element import Element
 
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror.explorer.words import authors as authors_in_words
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
 Tone = Literal["", "proven", "attention", "failed"]
@@ -79,6 +81,27 @@ def link(words: str, href: str, classes: str = "", **attributes: Any) -> Tag:
 def twin_link(twin_id: str, at: str = "") -> Tag:
     """Adds a twin's id as a link to its page, at the time of a slider if one is given."""
     return link(twin_id, address(f"/twins/{twin_id}", {"at": at}), "name")
+
+
+def rule_address(version_id: str, **parameters: str) -> str:
+    """Returns the address of a rule's version, such as `acme/service@2`, or of a whole rule."""
+    name, _, version = version_id.partition("@")
+    return address(f"/rules/{name}", {"version": version, **parameters})
+
+
+def rule_link(version_id: str, classes: str = "", twin: str = "") -> Tag:
+    """Adds `acme/service@2` as a link to that version, with one twin's firings if one is given."""
+    return link(version_id, rule_address(version_id, twin=twin), classes)
+
+
+def authors(before: str, identities: Sequence[str], after: str = "", classes: str = "") -> Tag:
+    """Adds authors between other words. A rule, which is always the only author, is a link."""
+    if not (identities and is_rule_version(identities[0])):
+        return text(f"{before}{authors_in_words(identities)}{after}", classes)
+    with text(f"{before}rule ", classes) as whole:
+        rule_link(identities[0])
+        text(after)
+    return whole
 
 
 def block_link(height: int) -> Tag:

@@ -44,6 +44,7 @@ SECTIONS: Final = (
     Section("Compare", "/compare", "leaderboard"),
     Section("Map", "/map", "map"),
     Section("Graph", "/graph", "account_tree"),
+    Section("Rules", "/rules", "bolt"),
     Section("Blocks", "/blocks", "view_agenda"),
     Section("Members", "/members", "groups"),
     Section("Proposals", "/proposals", "how_to_vote", on_phones=False),

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer import units
 from twinledger.proofs.wording import phrases
@@ -102,8 +103,11 @@ def kind(model_id: str, owner: str) -> str:
 
 
 def authors(identities: Sequence[str]) -> str:
-    """Returns `gateway-29 of utility`, and of many authors the first few."""
-    named = [" of ".join(reversed(each.split("/", 1))) for each in identities[:_NAMED_MAX]]
+    """Returns `gateway-29 of utility` or `rule acme/service@2`; of many authors the first few."""
+    named = [
+        f"rule {each}" if is_rule_version(each) else " of ".join(reversed(each.split("/", 1)))
+        for each in identities[:_NAMED_MAX]
+    ]
     if len(identities) > _NAMED_MAX:
         named.append(count(len(identities) - _NAMED_MAX, "other"))
     return phrases.listing(named)

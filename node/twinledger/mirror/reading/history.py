@@ -85,6 +85,26 @@ def of_twin(
     return paging.page(_entries(view, twin.twin_id, updates), [version] if more else None)
 
 
+def raised(
+    view: View, twin_id: str, *, until_us: int | None = None, limit: int = 100
+) -> list[HistoryEntry]:
+    """Returns a twin's newest events up to an effective time, as far as they may be read."""
+    check_limit(limit)
+    twin, kind = view.twin(twin_id), EventKind.EVENT_RAISED.value
+    query = _locations().where(
+        _UPDATES.twin_id == twin_id, _UPDATES.height <= view.height, _UPDATES.kind == kind
+    )
+    if until_us is not None:
+        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
+        query = query.where(time_us <= clamped(until_us))
+    # For others than these, a short list would tell how many events are withheld.
+    examined = limit if view.visibility.whole else PAGE_MAX
+    messages = _read(view, view.rows(query.order_by(_UPDATES.version.desc()).limit(examined)))
+    updates = (TwinUpdate.from_message(view.visibility.update(each)) for each in messages)
+    readable = (each for each in updates if each.operation.raise_event.name)
+    return list(_entries(view, twin.twin_id, list(islice(readable, limit))))
+
+
 def of_version(view: View, twin_id: str, version: int) -> HistoryEntry:
     """Returns the update that gave a twin a version. Raises UPDATE_NOT_FOUND or PRUNED."""
     twin = view.twin(twin_id)

@@ -1,4 +1,4 @@
 """The explorer's pages. Each is a function that takes a `Visit` and fills the frame.
 
-Begin with `chain`, the simplest. `sentences` words the updates that several pages list.
+Begin with `chain`, the simplest. `sentences` and `firings` word what several pages list.
 """

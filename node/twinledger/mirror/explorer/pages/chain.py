@@ -3,20 +3,22 @@
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import Outcome
+from twinledger.ledger.receipt import RULE_KINDS, EventKind, Outcome
 from twinledger.ledger.untrusted import excerpt, shortened
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.pages import firings, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import chain
+from twinledger.mirror.reading import chain, rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
+from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 
 _PAGE: Final = 25
 _BRIEF_MAX: Final = 160
 _SENTENCE_MAX: Final = 2_000
+_ABOUT_RULES: Final = (EventKind.RULE_ADDED, EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _NO_EFFECT: Final = {Outcome.REJECTED: "rejected", Outcome.NOT_CONSUMED: "did not count"}
 
 
@@ -119,19 +121,28 @@ def _listed(transaction: Transaction) -> None:
     first, *others = transaction.sentences or ("",)
     rest = f", and {words.count(len(others), 'more change')}" if others else ""
     elements.note(f"{_asked(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
+    kinds = [event.kind for event in transaction.events]
+    if fired := kinds.count(EventKind.RULE_FIRED):
+        elements.note(f"Rules fired {words.count(fired, 'time')}.")
+    if failed := kinds.count(EventKind.RULE_FAILED):
+        elements.note(f"Rules failed {words.count(failed, 'time')}.").classes("attention")
 
 
 def _asked(transaction: Transaction) -> str:
     return "" if transaction.outcome is Outcome.COMMITTED else "asked to "
 
 
-async def show_transaction(visit: Visit) -> None:
-    """Fills the page of one transaction."""
-    text = visit.request.path_params["transaction"]
+def transaction_id_of(text: str) -> bytes:
+    """Returns the bytes of an id in an address, or raises TRANSACTION_NOT_FOUND."""
     try:
-        transaction_id = bytes.fromhex(text)
+        return bytes.fromhex(text)
     except ValueError:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, excerpt(text)) from None
+
+
+async def show_transaction(visit: Visit) -> None:
+    """Fills the page of one transaction."""
+    transaction_id = transaction_id_of(visit.request.path_params["transaction"])
     transaction = await visit.ask(chain.transaction, transaction_id)
     recorded = f"Recorded on {words.moment(transaction.block_time_us, seconds=True)}."
     authors = transaction.authors
@@ -148,11 +159,29 @@ async def show_transaction(visit: Visit) -> None:
     with frame.columns() as (wide, narrow):
         with wide:
             _operations(visit, transaction)
+            if any(event.kind in RULE_KINDS for event in transaction.events):
+                await _consequences(visit, transaction_id)
         with narrow, elements.card("In the ledger"):
             with elements.fact(f"entry {transaction.index + 1:,} of"):
                 elements.block_link(transaction.height)
             elements.facts({"signed by": ", ".join(authors) or "an identity of your member"})
             elements.facts({"id": transaction.transaction_id.hex()}, "hash")
+
+
+async def _consequences(visit: Visit, transaction_id: bytes) -> None:
+    after = visit.parameter("after") or None
+
+    def read(view: View) -> tuple[list[firings.Listed], str | None]:
+        page = rules.firings(view, transaction_id=transaction_id, limit=_PAGE, after=after)
+        return firings.with_units(view, page.items), page.next
+
+    explained, cursor = await visit.ask(read)
+    with elements.card("What rules did then", "the last first"):
+        if not explained:
+            elements.empty("They fired for twins that you may not read.")
+        for each in explained:
+            firings.entry(each, with_cause=False)
+    sentences.more(visit, cursor, "More", "First page")
 
 
 def _operations(visit: Visit, transaction: Transaction) -> None:
@@ -166,5 +195,7 @@ def _operations(visit: Visit, transaction: Transaction) -> None:
                 for event in transaction.events[index : index + 1]:
                     if event.version:
                         elements.twin_link(event.subject).classes("fixed-size")
+                    elif event.kind in _ABOUT_RULES:
+                        elements.rule_link(event.subject, "name fixed-size")
     following = str(first + _PAGE) if first + _PAGE < total else None
     sentences.more(visit, following, "More", "First page", "from")

@@ -257,7 +257,7 @@ class _TwinCard:
         finally:
             current = self._charted is not None and self._charted[0] == twin_id
             self._chart_box.set_visibility(current and len(self._points) > 1)
-            self._chart.show(self._points, mark_us=at_us)
+            self._chart.show(self._points, marks_us=[] if at_us is None else [at_us])
 
     def _draw(self, answer: tuple[TwinDetail, Value | None, str] | None) -> None:
         if answer is None:
@@ -276,7 +276,7 @@ class _TwinCard:
             elements.line(words.value(value.value, value.unit), "figure")
             verifying.button(self._visit, claims.of_value(self._visit, twin.id, value))
         elements.note(f"{value.label or value.path} at {words.moment(value.time_us)}")
-        elements.note(f"reported by {words.authors(value.origin.authors)}")
+        elements.authors("reported by ", value.origin.authors, classes="note")
 
 
 def _value_of(

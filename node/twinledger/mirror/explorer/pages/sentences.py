@@ -3,7 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.wire import from_message
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.visit import Visit
@@ -41,15 +43,15 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
     times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
     time_us = max(times_us, default=change.origin.effective_time_us)
     effects = list(_effects(entry, units))
-    credit = f" {'reported by' if times_us else 'by'} {authors}"
+    by = " reported by " if times_us else " by "
+    credit = f"{by}{authors}"
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
         sentence = shortened(entry.sentence, _SENTENCE_MAX)
         effects, credit = [(f"{authors or 'Somebody'} {sentence}", "")], ""
     if len(effects) > _EFFECTS_MAX:
         effects[_EFFECTS_MAX:] = [(f"and {len(effects) - _EFFECTS_MAX:,} more", "")]
     with elements.line(classes="entry"):
-        when = elements.line(f"{words.day(time_us)} {words.clock(time_us)}", "note when")
-        when.set(title=words.moment(time_us, seconds=True))
+        when(time_us)
         with elements.line(classes="grows"):
             if named:
                 elements.twin_link(change.twin_id)
@@ -57,14 +59,48 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
             for position, (before, value) in enumerate(effects):
                 elements.text(f"{', ' if position else ' '}{before}")
                 elements.text(value, "value")
-            if named:
-                elements.text(credit, "quiet")
-            else:
-                with elements.note(f"{authors}, " if credit else ""):
+            if named and credit:
+                elements.authors(by, change.origin.authors, classes="quiet")
+            elif not named:
+                with elements.note():
+                    if credit:
+                        elements.authors("", change.origin.authors, ", ")
                     elements.block_link(change.origin.height).classes("subtle")
+                    if _by_rule(entry):
+                        elements.text(", ")
+                        cause = change.origin.transaction_id.hex()
+                        why = elements.rule_address(change.origin.authors[0], cause=cause)
+                        elements.link("why?", why)
         if authors:  # else the visitor may read neither the update nor its proof
             subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
             verifying.button(visit, claims.of_update(visit, entry, subject, units.values()))
+
+
+def when(time_us: int) -> None:
+    """Adds the day and time that begin an entry."""
+    label = elements.line(f"{words.day(time_us)} {words.clock(time_us)}", "note when")
+    label.set(title=words.moment(time_us, seconds=True))
+
+
+def event(visit: Visit, entry: HistoryEntry) -> None:
+    """Adds an event that was raised on a twin, for a narrow card."""
+    origin, name = entry.update.origin, event_text(entry.update)
+    with elements.line(classes="entry"):
+        with elements.line(classes="grows"):
+            elements.text(name, "value")
+            with elements.note(words.moment(origin.effective_time_us)):
+                elements.authors(", by ", origin.authors)
+        subject = f"{entry.update.twin_id}: event {name} by {words.authors(origin.authors)}."
+        verifying.button(
+            visit, claims.of_update(visit, entry, subject, ()), classes="button slight"
+        )
+
+
+def event_text(update: TwinUpdate) -> str:
+    """Returns the name of a raised event, with its value if it has one: `cold (38.5)`."""
+    raised = update.operation.raise_event
+    value = from_message(raised.value) if raised.HasField("value") else None
+    return raised.name if value is None else f"{raised.name} ({words.value(value)})"
 
 
 def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -94,6 +130,10 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
                     yield f"{name} ", "removed"
                 else:
                     yield f"{name}{old} ", write(each.new, unit)
+        case "raise_event" if operation.raise_event.name:
+            yield "event ", event_text(entry.update)
+        case "send_command" if operation.send_command.name and _by_rule(entry):
+            yield "command ", operation.send_command.name
         case "create_twin":
             model = operation.create_twin.model
             yield ("created as ", words.model(model)) if model else ("created", "")
@@ -101,6 +141,10 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
             link = getattr(operation, entry.update.kind)
             since = "now" if entry.update.kind == "relate" else "no longer"
             yield f"{since} {words.relationship(link.name)} ", link.target_id
+
+
+def _by_rule(entry: HistoryEntry) -> bool:
+    return any(map(is_rule_version, entry.update.origin.authors))
 
 
 def more(visit: Visit, cursor: str | None, onwards: str, back: str, name: str = "after") -> None:

@@ -8,7 +8,7 @@ from nicegui import background_tasks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import sentences, twin_cards
+from twinledger.mirror.explorer.pages import firings, sentences, twin_cards
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -95,6 +95,7 @@ class _TwinPage:
                 history_card.move(wide)
             with narrow:
                 self._proof = Tag("section", "card proof region brief")
+                self._rules = Region("its rules", self._load_rules, self._draw_rules)
                 self._around = Region("its surroundings", self._load_around, self._draw_around)
         earliest_us = span.earliest_us if span else words.now_us()
         self._slider = TimeSlider(visit, earliest_us, self.move)
@@ -106,6 +107,7 @@ class _TwinPage:
         for chart in self._charts:
             await chart.show(self._twin, self._slider.at_us)
         await self._history.reload()
+        await self._rules.reload()
         await self._around.reload()
         if self._proving:
             self._proving.cancel()
@@ -127,6 +129,7 @@ class _TwinPage:
                 await chart.show(self._twin, None)
             if self._older is None:
                 await self._history.keep_up()
+            await self._rules.keep_up()
             await self._around.keep_up()
 
     async def _prove(self, value: Value, rest_s: float) -> None:
@@ -167,6 +170,12 @@ class _TwinPage:
     async def _turn(self, cursor: str | None) -> None:
         self._older = cursor
         await self._history.reload()
+
+    async def _load_rules(self) -> firings.OfTwin:
+        return await self._visit.ask(firings.of_twin, self._id, self._slider.at_us)
+
+    def _draw_rules(self, answer: firings.OfTwin) -> None:
+        firings.twin_cards(self._visit, self._id, answer)
 
     async def _load_around(self) -> twin_cards.Surroundings | None:
         if self._twin is None:

@@ -76,9 +76,11 @@ def _clocks(value: Value) -> None:
     origin = value.origin
     stated = is_series(value.key) or origin.observed_at_us is not None
     observed = f"observed {words.moment(value.time_us)}, " if stated else ""
-    with elements.note(f"by {words.authors(origin.authors)}"), elements.line(observed):
-        recorded = f"recorded {words.moment(origin.block_time_us)}"
-        elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
+    recorded = f"recorded {words.moment(origin.block_time_us)}"
+    with elements.note():
+        elements.authors("by ", origin.authors)
+        with elements.line(observed):
+            elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
 
 
 def commands(visit: Visit, twin: TwinDetail) -> None:
@@ -91,9 +93,8 @@ def commands(visit: Visit, twin: TwinDetail) -> None:
                 with elements.line(classes="grows"):
                     elements.text(command.name, "value")
                     elements.text("" if command.value is None else f" {words.value(command.value)}")
-                    elements.note(
-                        f"sent by {words.authors([command.sender])}; {_answer_text(command)}"
-                    )
+                    with elements.note():
+                        elements.authors("sent by ", [command.sender], f"; {_answer_text(command)}")
                 expired = not command.answered and command.deadline_us <= words.now_us()
                 if command.error or expired:
                     elements.badge("expired" if expired else "failed", "attention")
@@ -188,7 +189,7 @@ def readers(twin: TwinDetail) -> None:
         for rule in rules[:_RULES_MAX]:
             Tag("p", text=_rule(rule))
         if twin.policy.partial or len(rules) > _RULES_MAX:
-            elements.note("It has further rules, which are not shown here.")
+            elements.note("It has further access rules, which are not shown here.")
 
 
 def _rule(rule: Rule) -> str:
@@ -196,7 +197,8 @@ def _rule(rule: Rule) -> str:
     rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
     part = words.key(rule.path) if rule.path else "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
-    return f"By a rule, {operations.subject_phrase(rule.subject.text)} {may} {rights} {part}{end}."
+    subject = operations.subject_phrase(rule.subject.text)
+    return f"By an access rule, {subject} {may} {rights} {part}{end}."
 
 
 def about(twin: TwinDetail) -> None:

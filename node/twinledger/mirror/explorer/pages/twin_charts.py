@@ -72,7 +72,7 @@ class ValueChart:
                 self._visit.age(value.time_us)
             else:
                 elements.text(words.moment(value.time_us))
-            elements.text(f", by {words.authors(value.origin.authors)}")
+            elements.authors(", by ", value.origin.authors)
             claim = claims.of_value(self._visit, self._id, value)
             verifying.button(self._visit, claim, classes="button slight")
 
@@ -99,15 +99,8 @@ class ValueChart:
             advice = "" if self._length == "All" else "Choose a longer one, or move the slider."
             elements.empty("Nothing to draw in this stretch of time.", advice)
             return
-        times_us = [each.from_us for each in chart.buckets]
-        pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
-        gap_us = _GAP * median(pauses_us) if pauses_us and self._series else None
-        points: list[tuple[int, float | None]] = []
-        for bucket in chart.buckets:
-            if points and gap_us and bucket.from_us - points[-1][0] > gap_us:
-                points.append((bucket.from_us - 1, None))
-            points.append((bucket.from_us, bucket.mean))
-        self._chart.show(points, mark_us=at_us, stepped=not self._series)
+        gap_us, marks_us = _gap_us(chart), [] if at_us is None else [at_us]
+        self._chart.show(points(chart), marks_us=marks_us, stepped=not self._series)
         with elements.note():
             elements.text(_caption(chart))
             newest, now_us = self._newest, words.now_us()
@@ -119,6 +112,22 @@ class ValueChart:
                     elements.text(silence, "attention")
                 else:
                     elements.text(silence)
+
+
+def _gap_us(chart: Chart) -> float | None:
+    """Returns the length from which a pause in a series is a gap."""
+    pauses_us = [later.from_us - earlier.from_us for earlier, later in pairwise(chart.buckets)]
+    return _GAP * median(pauses_us) if pauses_us and is_series(chart.key) else None
+
+
+def points(chart: Chart) -> list[tuple[int, float | None]]:
+    """Returns the times and means to draw, with None in each gap."""
+    drawn, gap_us = list[tuple[int, float | None]](), _gap_us(chart)
+    for bucket in chart.buckets:
+        if drawn and gap_us and bucket.from_us - drawn[-1][0] > gap_us:
+            drawn.append((bucket.from_us - 1, None))
+        drawn.append((bucket.from_us, bucket.mean))
+    return drawn
 
 
 def _caption(chart: Chart) -> str:

@@ -192,7 +192,7 @@ def _first_value(
         elements.text(words.value(value.value, value.unit), "value")
     with cells[1], elements.note():
         visit.age(value.time_us)
-        elements.text(f" by {words.authors(value.origin.authors)}")
+        elements.authors(" by ", value.origin.authors)
     with cells[2]:
         verifying.button(visit, claims.of_value(visit, twin.id, value))
 

@@ -1,0 +1,198 @@
+"""Firings of rules as lists that say why each happened, and the cards of rules on a twin's page."""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from twinledger.client.records.twins import ChangedProperty
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.explorer import elements, listings, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.reading import history, rules
+from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.rules import ExplainedFiring, FiringEffect, RuleInput, RuleVersion
+from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import Action
+
+_CONDITION_MAX: Final = 240
+_SENTENCE_MAX: Final = 240
+_INPUTS_MAX: Final = 6
+_EFFECTS_MAX: Final = 6
+_EVENTS_MAX: Final = 5
+
+
+class Listed(NamedTuple):
+    """A firing, the units of its inputs by key, and whether the reader may open its cause."""
+
+    firing: ExplainedFiring
+    units: Mapping[str, str]
+    cause_is_readable: bool
+
+
+def with_units(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
+    """Returns firings with the units that their twins' models have now."""
+    models, explained = Models(view), []
+    for firing in firings:
+        model = view.twin(firing.twin_id).model
+        units = {each.key: models.words(model, each.key)[0] for each in firing.inputs}
+        own = any(each.startswith(f"{view.reader.member}/") for each in firing.authors)
+        explained.append(Listed(firing, units, view.visibility.whole or own))
+    return explained
+
+
+def entry(explained: Listed, *, with_cause: bool = True) -> None:
+    """Adds a firing: its condition, the values before and after, its effects and its cause."""
+    firing, units, cause_is_readable = explained
+    with elements.line(classes="entry firing"):
+        sentences.when(firing.time_us)
+        with elements.line(classes="grows"):
+            with elements.line():
+                elements.rule_link(f"{firing.rule}@{firing.version}", "name")
+                elements.text(" failed for " if firing.failed else " fired for ")
+                elements.twin_link(firing.twin_id)
+            with Tag("dl", "why"):
+                _reasons(firing, units)
+                _outcome(firing)
+                if with_cause:
+                    _cause(firing, linked=cause_is_readable)
+
+
+def _row(label: str) -> Tag:
+    Tag("dt", text=label)
+    return Tag("dd")
+
+
+def _reasons(firing: ExplainedFiring, units: Mapping[str, str]) -> None:
+    if firing.condition:
+        with _row("Tested"):
+            listings.inline(shortened(firing.condition, _CONDITION_MAX))
+    if firing.inputs:
+        with _row("Read"):
+            for each in firing.inputs[:_INPUTS_MAX]:
+                _input(each, units[each.key])
+            _rest(len(firing.inputs) - _INPUTS_MAX)
+
+
+def _input(read: RuleInput, unit: str) -> None:
+    def written(content: CanonicalValue, *, present: bool) -> str:
+        # Not rounded: 39.999 must not read as 40 beside `< 40`.
+        return words.exact(content, unit) if present else "no value"
+
+    before = written(read.before, present=read.had_value)
+    after = written(read.after, present=read.has_value)
+    with elements.line(f"{words.key(read.key)} "):
+        if not read.known:
+            elements.text("is hidden from you, too large or pruned", "quiet")
+            return
+        unchanged = (read.had_value, read.before) == (read.has_value, read.after)
+        elements.text("stayed at " if unchanged else f"went from {before} to ")
+        elements.text(after, "value")
+
+
+def _outcome(firing: ExplainedFiring) -> None:
+    if firing.failed:
+        with _row("Failed"):
+            detail = firing.detail.rstrip(".")
+            elements.line(f"Nothing was done{': ' if detail else ''}{detail}.", "attention")
+            if firing.code:
+                elements.note(f"The node gives the reason {firing.code}, which no proof covers.")
+        return
+    with _row("Did"):
+        for each in firing.effects[:_EFFECTS_MAX]:
+            _effect(each)
+        _rest(len(firing.effects) - _EFFECTS_MAX)
+        if not firing.effects:
+            elements.line("nothing that you may read", "quiet")
+
+
+def _effect(effect: FiringEffect) -> None:
+    """Adds an effect in a few words, around a link to the twin that it changed."""
+    update, operation = effect.update, effect.update.operation
+    changes = ", ".join(map(_change, update.changes)) if update.kind else ""
+    match update.kind:
+        case "create_twin":
+            before = f"created {words.model(operation.create_twin.model or 'the twin')} "
+            after = f" with {changes}" if changes else ""
+        case "relate":
+            before = "noted that "
+            after = f" {words.relationship(operation.relate.name)} {operation.relate.target_id}"
+        case "update_twin":
+            before, after = "changed ", f": {changes}" if changes else ""
+        case "send_command":
+            before, after = f"sent the command {operation.send_command.name} to ", ""
+        case "raise_event":
+            before, after = f"raised the event {sentences.event_text(update)} on ", ""
+        case _:
+            before, after = "changed ", ""
+    with elements.line(before):
+        elements.twin_link(update.twin_id)
+        elements.text(shortened(after, _SENTENCE_MAX))
+
+
+def _change(change: ChangedProperty) -> str:
+    content = "removed" if change.action is Action.DELETE else words.exact(change.value)
+    return f"{words.key(f'{change.section}/{change.path}')} {content}"
+
+
+def _rest(count: int) -> None:
+    if count > 0:
+        elements.note(f"and {count:,} more")
+
+
+def _cause(firing: ExplainedFiring, *, linked: bool) -> None:
+    with _row("Cause"):
+        if linked:
+            elements.link("a transaction", f"/transactions/{firing.transaction_id.hex()}")
+        else:
+            elements.text("a transaction")
+        elements.text(f" by {words.authors(firing.authors)}, in " if firing.authors else " in ")
+        elements.block_link(firing.height)
+
+
+class OfTwin(NamedTuple):
+    """The rules that bind a twin now, each with its last firing there, and the twin's events."""
+
+    bound_by: list[tuple[RuleVersion, ExplainedFiring | None]]
+    events: list[HistoryEntry]
+
+
+def last(view: View, rule: str, twin_id: str | None = None) -> ExplainedFiring | None:
+    """Returns a rule's newest firing or failure, for any twin or for one."""
+    return next(iter(rules.firings(view, rule=rule, twin_id=twin_id, limit=1).items), None)
+
+
+def of_twin(view: View, twin_id: str, until_us: int | None) -> OfTwin:
+    """Returns a twin's rules, and its newest events up to a time."""
+    versions = rules.binding(view, twin_id)
+    return OfTwin(
+        [(each, last(view, each.id.partition("@")[0], twin_id)) for each in versions],
+        history.raised(view, twin_id, until_us=until_us, limit=_EVENTS_MAX),
+    )
+
+
+def twin_cards(visit: Visit, twin_id: str, answer: OfTwin) -> None:
+    """Adds the rules that bind a twin and the events that were raised on it, if there are any."""
+    if answer.bound_by:
+        with elements.card("Rules", "that bind it now"):
+            for version, firing in answer.bound_by:
+                with elements.line(classes="entry"), elements.line():
+                    elements.rule_link(version.id, "name", twin=twin_id)
+                    with elements.note():
+                        latest(visit, version, firing)
+    if answer.events:
+        with elements.card("Events", "the newest"):
+            for event in answer.events:
+                sentences.event(visit, event)
+
+
+def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -> None:
+    """Adds `fired 3 min ago`, or the reason why there is no such time."""
+    if firing is None:
+        guards = version.kind == "require"
+        elements.text("rejects, and never fires" if guards else "no firing yet", "quiet")
+        return
+    with elements.text(*(("failed ", "attention") if firing.failed else ("fired ", ""))):
+        visit.age(firing.time_us)

@@ -1,0 +1,251 @@
+"""The list of rules, and the page of one: what it does, whom it binds, and why it fired."""
+
+from typing import Final, NamedTuple
+
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.mirror.explorer import elements, frame, listings, words
+from twinledger.mirror.explorer.charts import TimeChart
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import firings, sentences, twin_charts
+from twinledger.mirror.explorer.pages.chain import transaction_id_of
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import rules, samples
+from twinledger.mirror.reading.answers import Chart, is_series
+from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVersion
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import phrases
+from twinledger.rule_text import check_rule
+
+_PAGE: Final = 25
+_FIRINGS_PAGE: Final = 10
+_SENTENCE_MAX: Final = 1_000
+_EXAMPLE: Final = """\
+rule service
+for model "dtmi:acme:Machine;1"
+when telemetry.temperature < 40
+then
+  create "WorkOrder" related by concerns"""
+
+_Rows = tuple[list[tuple[RuleSummary, ExplainedFiring | None]], str | None]
+
+
+def _rows(view: View, after: str | None) -> _Rows:
+    page = rules.page(view, limit=_PAGE, after=after)
+    return [(each, firings.last(view, each.name)) for each in page.items], page.next
+
+
+async def show_rules(visit: Visit) -> None:
+    """Fills the list of rules."""
+    after = visit.parameter("after") or None
+    frame.heading("Rules", "Every node runs them, on the twins of the members that accepted them.")
+    region = Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
+    await region.reload()
+    visit.follow(region.keep_up)
+
+
+def _table(visit: Visit, listed: _Rows) -> None:
+    rows, cursor = listed
+    if not rows:
+        _invitation()
+        return
+    headings = ("Rule", "Kind", "Applies to", "Accepted by", "Last firing")
+    with elements.card(), elements.table(headings) as cell:
+        for rule, firing in rows:
+            version = _in_force(rule)
+            with cell():
+                elements.rule_link(rule.name, "name")
+            cell().classes("listing").write(version.kind)
+            with cell():
+                _scope(version)
+            with cell():
+                members = sorted({name for each in rule.versions for name in each.accepted_by})
+                elements.text(", ".join(members) or _standing(version), "" if members else "quiet")
+            with cell():
+                firings.latest(visit, version, firing)
+    sentences.more(visit, cursor, "More", "First page")
+
+
+def _invitation() -> None:
+    with elements.card(), elements.line(classes="stack close rule-invitation"):
+        elements.line("No member has added a rule yet.", "name")
+        elements.line(
+            "A rule acts when a condition becomes true, guards twins against wrong values, or"
+            " derives one value from others. This one orders a service when a machine gets cold:"
+        )
+        listings.block(_EXAMPLE)
+        elements.line(
+            "An admin saves it as a file, adds it, and accepts it for the member's twins:"
+        )
+        Tag("pre", text=Step.ADD_RULE.command(rule_file="service.rule"))
+        Tag("pre", text=Step.ACCEPT_RULE.command(rule="service"))
+
+
+def _in_force(rule: RuleSummary) -> RuleVersion:
+    """Returns the newest version that binds somebody, or else the newest."""
+    return next((each for each in rule.versions if each.state == "active"), rule.versions[0])
+
+
+def _standing(version: RuleVersion) -> str:
+    if version.state == "disabled":
+        return "disabled everywhere"
+    return phrases.listing(version.accepted_by) if version.accepted_by else "nobody"
+
+
+def _scope(version: RuleVersion) -> None:
+    if version.model is not None:
+        twins = elements.address("/twins", {"model": version.model})
+        elements.link(f"every {words.model(version.model)}", twins, title=version.model)
+    elif version.twin_id:
+        elements.twin_link(version.twin_id)
+    else:
+        elements.text("a twin that you may not see", "quiet")
+
+
+def _opening(
+    view: View, name: str, number: int | None
+) -> tuple[RuleSummary, RuleVersion, tuple[str, ...]]:
+    """Returns a rule, the version to show, and the sentences that explain it."""
+    rule = rules.get(view, name)
+    chosen = [each for each in rule.versions if each.version == number]
+    if number is not None and not chosen:
+        raise LedgerError(Code.UNKNOWN_RULE, f"version {number} of {excerpt(name)} is not listed")
+    version = chosen[0] if chosen else _in_force(rule)
+    try:
+        return rule, version, tuple(check_rule(version.text).explanation)
+    except LedgerError:  # a node accepts some trees that the checker does not
+        return rule, version, ()
+
+
+async def show_rule(visit: Visit) -> None:
+    """Fills a rule's page. Parameters choose a `version`, and firings by `twin` or `cause`."""
+    name = "{member}/{rule}".format_map(visit.request.path_params)
+    rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
+    rights = f"It reads and writes with the rights of an operator of {rule.member}."
+    with frame.heading(rule.name, rights, above=frame.section("Rules")).badges:
+        elements.badge(f"version {version.version:,}")
+        if version.state != "active":
+            disabled = version.state == "disabled"
+            elements.badge("disabled everywhere" if disabled else "binds nobody", "attention")
+    twin_id, after = visit.parameter("twin") or None, visit.parameter("after") or None
+    cause_id = transaction_id_of(visit.parameter("cause")) or None
+    with frame.columns() as (wide, narrow):
+        with wide:
+            with elements.card("What it does"), elements.line(classes="stack close"):
+                listings.block(version.text)
+                with Tag("ul"):
+                    for sentence in explanation:
+                        Tag("li", text=shortened(sentence, _SENTENCE_MAX))
+            region = Region(
+                "its firings",
+                lambda: visit.ask(_activity, name, twin_id, cause_id, after),
+                lambda each: _firings(visit, version, each),
+            )
+        with narrow:
+            _about(version)
+            _versions(visit, rule, version)
+    await region.reload()
+    if after is None:
+        visit.follow(region.keep_up)
+
+
+def _about(version: RuleVersion) -> None:
+    with elements.card("This version"):
+        with elements.fact("applies to"):
+            _scope(version)
+        elements.facts(
+            {"accepted by": _standing(version), "added by": words.authors(version.authors)}
+        )
+        with elements.fact("added on"):
+            elements.link(words.moment(version.block_time_us), f"/blocks/{version.height}")
+
+
+def _versions(visit: Visit, rule: RuleSummary, current: RuleVersion) -> None:
+    if len(rule.versions) == 1:
+        return
+    with elements.card("Versions"):
+        for each in rule.versions:
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    title = f"Version {each.version:,}"
+                    if each is current:
+                        elements.text(title, "name")
+                    else:
+                        elements.link(title, visit.address(version=each.version))
+                    accepted = "" if each.state == "disabled" else "accepted by "
+                    elements.note(f"{accepted}{_standing(each)}")
+                elements.note(words.day(each.block_time_us))
+
+
+class _Activity(NamedTuple):
+    """A page of firings, and the chart of a number that the newest of them read."""
+
+    explained: list[firings.Listed]
+    cursor: str | None
+    chart: Chart | None
+
+
+def _activity(
+    view: View, name: str, twin_id: str | None, cause_id: bytes | None, after: str | None
+) -> _Activity:
+    page = rules.firings(
+        view, rule=name, twin_id=twin_id, transaction_id=cause_id, limit=_FIRINGS_PAGE, after=after
+    )
+    return _Activity(firings.with_units(view, page.items), page.next, _chart(view, page.items))
+
+
+def _chart(view: View, listed: tuple[ExplainedFiring, ...]) -> Chart | None:
+    """Returns a changed number of the newest firing, around the listed firings for that twin."""
+    inputs = listed[0].inputs if listed else ()
+    keys = [
+        each.key for each in inputs if words.is_number(each.after) and each.before != each.after
+    ]
+    if not keys:
+        return None
+    times_us = _times_us(listed, listed[0].twin_id)
+    from_us, to_us = min(times_us) - words.DAY_US, max(times_us) + words.DAY_US
+    chart = samples.chart(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
+    if chart.buckets:  # again, as finely as the values that are there allow
+        from_us, to_us = chart.buckets[0].from_us, chart.buckets[-1].to_us
+        chart = samples.chart(view, chart.twin_id, chart.key, from_us=from_us, to_us=to_us)
+    return chart if len(chart.buckets) > 1 else None
+
+
+def _times_us(listed: tuple[ExplainedFiring, ...], twin_id: str) -> list[int]:
+    return [each.time_us for each in listed if each.twin_id == twin_id]
+
+
+def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
+    if chart := activity.chart:
+        title = f"{words.key(chart.key)} of {chart.twin_id}"
+        listed = tuple(each.firing for each in activity.explained)
+        with elements.card(f"The {title}", "a line marks each firing listed below"):
+            TimeChart(f"{title} over time").show(
+                twin_charts.points(chart),
+                marks_us=_times_us(listed, chart.twin_id),
+                stepped=not is_series(chart.key),
+            )
+    twin_id, cause = visit.parameter("twin"), visit.parameter("cause")
+    heading = f"Firings{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
+    with elements.card(heading, "times in UTC"):
+        if not activity.explained:
+            elements.empty(*_silence(version))
+        for each in activity.explained:
+            firings.entry(each)
+        if twin_id or cause:
+            with elements.line(classes="entry note"):
+                elements.link("Show all firings", visit.address(twin=None, cause=None, after=None))
+    sentences.more(visit, activity.cursor, "Older", "Newest")
+
+
+def _silence(version: RuleVersion) -> tuple[str, str]:
+    """Returns the headline and the reason for a rule without firings."""
+    if version.kind == "require":
+        return "This rule never fires.", "It rejects each transaction that would break it."
+    headline = "No firing that you may see."
+    if version.state != "active":
+        return headline, "A rule does nothing unless the owner of a twin has accepted it."
+    if version.kind == "derive":
+        return headline, "It fires when a transaction changes the value that it derives."
+    return headline, "It fires when its condition becomes true, not while it stays true."
