@@ -110,7 +110,7 @@ def photograph_rule(folder: Path, file: Path) -> None:
         mirror.wait_for(cool_a_machine(net.layout))
         with launched() as browser, watched(browser.new_page(viewport=_TALL)) as page:
             visit(page, f"{mirror.url}/rules/utility/service")
-            page.wait_for_selector(".chart path")
+            page.wait_for_selector(".chart text")
             page.screenshot(path=file, animations="disabled")
 
 
