@@ -18,8 +18,8 @@ class AccessControl:
     """The policies of a ledger's twins, available as `ledger.access`.
 
     A path is empty for the whole twin, or like `reported/motor`, `desired`,
-    `relationship/feeds/tank-1`, `telemetry/flow` or `command/reboot`. A subject is `everyone`,
-    `everyone:ROLE`, `member:NAME`, `member:NAME:ROLE` or `identity:MEMBER/NAME`.
+    `relationship/feeds/tank-1`, `telemetry/flow`, `command/reboot` or `event/cold`. A subject is
+    `everyone`, `everyone:ROLE`, `member:NAME`, `member:NAME:ROLE` or `identity:MEMBER/NAME`.
 
     Every change is a transaction of one operation and needs an author who administers the path. If
     a sign-off guards the path, `authors` lists all signers. A failed change raises LedgerError, for

@@ -30,7 +30,7 @@ class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._Enu
     PERMISSION_READ: _Permission.ValueType  # 1
     """See properties, relationships, telemetry and commands, their history, and proofs of them."""
     PERMISSION_WRITE: _Permission.ValueType  # 2
-    """Change properties, record telemetry, and, as a device, answer commands."""
+    """Change properties, record telemetry, raise events, and, as a device, answer commands."""
     PERMISSION_RELATE: _Permission.ValueType  # 3
     """Add and remove relationships that start from the twin."""
     PERMISSION_TRANSFER: _Permission.ValueType  # 4
@@ -48,7 +48,7 @@ PERMISSION_UNSPECIFIED: Permission.ValueType  # 0
 PERMISSION_READ: Permission.ValueType  # 1
 """See properties, relationships, telemetry and commands, their history, and proofs of them."""
 PERMISSION_WRITE: Permission.ValueType  # 2
-"""Change properties, record telemetry, and, as a device, answer commands."""
+"""Change properties, record telemetry, raise events, and, as a device, answer commands."""
 PERMISSION_RELATE: Permission.ValueType  # 3
 """Add and remove relationships that start from the twin."""
 PERMISSION_TRANSFER: Permission.ValueType  # 4
@@ -96,8 +96,8 @@ class AccessRule(google.protobuf.message.Message):
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     path: builtins.str
     """The part of the twin that it covers, including everything below: empty for the whole twin;
-    reported, desired, telemetry or command, followed by segments of the name of a property, a
-    series or a command; or relationship, followed by a name and a target.
+    reported, desired, telemetry, command or event, followed by segments of the name of a property,
+    series, command or event; or relationship, followed by a name and a target.
     """
     subject: builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or

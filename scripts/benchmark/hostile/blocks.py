@@ -371,6 +371,8 @@ def _commands(chain: Chain) -> Iterator[Attack]:
     yield Attack("answer a request", answer, lambda _: [device])
     yield Attack("send a request", lambda n: [send(n)])
     yield Attack("send a request with a large value", lambda n: [send(n, [None] * 8_000)])
+    yield Attack("raise an event", lambda n: [op.raise_event(_twin(n % _COMMANDED), "e")])
+    yield Attack("raise a large event", lambda _: [op.raise_event(_twin(0), name, [None] * 8_000)])
     yield Attack(
         "transfer with requests",
         lambda n: [op.transfer_twin(_twin(n), _NAMES[1])],

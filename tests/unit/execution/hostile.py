@@ -42,6 +42,7 @@ from tests.unit.twins.models.build import model, prop
 from twinledger.client.operations import (
     admit_identity,
     answer_command,
+    raise_event,
     register_model,
     replace_node,
     rotate_key,
@@ -498,6 +499,7 @@ class Hostile:
                 lambda: retire(twin_id, other),
                 lambda: send_command(twin_id, path, number, deadline=chain.now_us + 1_000_000),
                 lambda: answer_command(twin_id, path, self._random.randrange(9), number),
+                lambda: raise_event(twin_id, path, number),
                 lambda: transfer(twin_id, self._member()),
             )
         )()

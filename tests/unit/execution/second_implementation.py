@@ -369,6 +369,7 @@ WORK: Final = {
     "transfer_twin": 1200,
     "send_command": 700,
     "answer_command": 700,
+    "raise_event": 120,
     "register_model": 3000,
     "admit_identity": 40,
     "revoke_identity": 3000,
@@ -433,6 +434,9 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         if kind in ("send_command", "answer_command"):
             work += n * (20 + 10 * len(m.name.split("/")))
             work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
+        if kind == "raise_event":
+            work += n * (30 + 10 * len(m.name.split("/")))
+            work += len(encode(carried(m, "value"))) if m.HasField("value") else 0
         need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
         work += WORK[kind] + 10 * n
         work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
@@ -561,7 +565,7 @@ def is_batch(m: Any, limits: dict[str, int]) -> bool:
 
 
 def is_policy_path(path: str, depth: int = 16) -> bool:
-    of_property = f"(reported|desired|telemetry|command)(/{SEGMENT}){{0,{depth}}}"
+    of_property = f"(reported|desired|telemetry|command|event)(/{SEGMENT}){{0,{depth}}}"
     return matches(f"|{of_property}|relationship(/{RELATIONSHIP}(/{TWIN})?)?", path)
 
 
@@ -643,6 +647,7 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     "relate": lambda m, _: matches(RELATIONSHIP, m.name),
     "unrelate": lambda m, _: matches(RELATIONSHIP, m.name),
     "send_command": lambda m, limits: is_command(m, "value", limits, limits["max_path_depth"]),
+    "raise_event": lambda m, limits: is_command(m, "value", limits, limits["max_path_depth"]),
     "answer_command": lambda m, limits: (
         is_command(m, "result", limits, 16)
         and (not m.HasField("error") or (m.error and len(encode(m.error)) <= 8192))
@@ -1610,6 +1615,12 @@ class Transaction:
             answer["result"] = self.suited(request["model"], m.name, 2, answer["result"])
         self.put_request(m, m.number, request | answer)
         return self.update(m.twin_id, record, "COMMAND_ANSWERED")
+
+    def raise_event(self, m: Any) -> Event:
+        record = get(self.state, f"twin/{m.twin_id}")
+        need(record and not record["retired"])
+        self.need_right(WRITE, m.twin_id, record, f"event/{m.name}")
+        return self.update(m.twin_id, record, "EVENT_RAISED")
 
     # "Totals"
 

@@ -41,6 +41,7 @@ KINDS: Final = (
     *["send_command", "answer_command"] * 6,
     *["unrelate", "transfer_twin", "put_sign_off", "admit_identity"] * 2,
     *("retire_twin", "delete_access_rule", "delete_sign_off", "revoke_identity", "rotate_key"),
+    "raise_event",
 )
 MEMBERS: Final = ("utility", "maker")
 ROLES: Final = {"op": Role.OPERATOR, "dev": Role.DEVICE, "aud": Role.AUDITOR}
@@ -166,6 +167,9 @@ class TwinTraffic(Hostile):
             "device": self._one_of(("", "", "utility/dev", self._person())),
         }
 
+    def raise_event(self, _chain: Chain) -> Fields:
+        return self._of_command("value")
+
     def answer_command(self, chain: Chain) -> Fields:
         fields = self._of_command(self._one_of(("result", "error")))
         listed = load_list(chain.state, fields["twin_id"])
@@ -225,7 +229,7 @@ class TwinTraffic(Hostile):
         return fields
 
     def _of_command(self, field: str) -> Fields:
-        """The part common to requests and answers."""
+        """The part common to requests, answers and events."""
         fields: Fields = {"twin_id": self._twin_id(), "name": self._mostly("a", ODD_PATHS + PATHS)}
         value = self._mostly(self._one_of(VALUES), (*ODD_VALUES, "x" * 8_187, "x" * 8_188))
         if self._random.random() < 0.7:

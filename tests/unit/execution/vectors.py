@@ -279,7 +279,7 @@ def snapshot(blocks: list[dict[str, Any]], chain: Chain) -> dict[str, Any]:
     return {
         "records": [{"key": key.hex(), "value": value.hex()} for key, value in records],
         "updates": [
-            {"twin": twin, **position._asdict(), "transaction_id": position.transaction_id.hex()}
+            {"twin": twin, **position._asdict(), "history_id": position.history_id.hex()}
             for twin, position in updates
         ],
         "chunks": [chunk.hex() for chunk in chunks],

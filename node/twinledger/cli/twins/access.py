@@ -58,7 +58,8 @@ def access() -> None:
 
     SUBJECT says whom a rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or
     identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired,
-    relationship, telemetry or command, or something within those, such as reported/motor/speed.
+    relationship, telemetry, command or event, or something within those, such as
+    reported/motor/speed.
     """
 
 

@@ -103,10 +103,10 @@ def test_a_receipt_of_a_block_that_is_gone_is_refused_with_the_oldest_height(
     with pytest.raises(
         LedgerError, match=f"the oldest block it keeps is {oldest(chain)}"
     ) as raised:
-        prove(chain, of_transaction(first.transaction_id))
+        prove(chain, of_transaction(first.history_id))
     assert raised.value.code is Code.PRUNED
     assert last.height >= oldest(chain)
-    told(chain, of_transaction(last.transaction_id))
+    told(chain, of_transaction(last.history_id))
 
 
 def of_transaction(transaction_id: bytes) -> pb.ProveRequest:
