@@ -374,7 +374,7 @@ def test_the_form_of_a_snapshot_and_of_the_certificates_beside_it():
 
 def listed_update(update: dict[str, Any]) -> bytes:
     position = (update["version"], update["transaction_index"], update["operation_index"])
-    ending = bytes.fromhex(update["transaction_id"]) + str(update["twin"]).encode()
+    ending = bytes.fromhex(update["history_id"]) + str(update["twin"]).encode()
     return struct.pack(">QII", *position) + ending
 
 
