@@ -146,7 +146,8 @@ def test_a_proof_discloses_just_the_effects_that_its_reader_may_read(
 @pytest.mark.parametrize("name", ["admin", "pump"])
 def test_histories_and_watches_name_the_rule_and_the_cause(world: World, name: str):
     ledger, receipt = world.clients[name], world.receipt
-    history = list(ledger.twins.history("pump"))[-3:]
+    first = receipt.events[0].version
+    history = list(ledger.twins.history("pump", after_version=first - 1))[:3]
     assert [each.origin.authors[0] for each in history] == PUMP_AUTHORS
     assert [each.kind for each in history] == ["update_twin", "update_twin", "raise_event"]
     assert {each.origin.transaction_id for each in history} == {receipt.transaction_id}
@@ -172,6 +173,14 @@ def test_a_twin_that_is_rebuilt_from_effects_has_its_history_head(world: World):
     twins = world.clients["admin"].twins
     rebuilt, stored = twins.get("pump", device_time=True), twins.get("pump")
     assert (rebuilt.history_head, rebuilt.reported) == (stored.history_head, stored.reported)
+
+
+def test_a_simulation_by_a_limited_reader_discloses_no_hidden_twin(world: World):
+    world.clients["admin"].twins.update("pump", set={"flow": 1})
+    world.clients["pump"].linearize()
+    simulation = world.clients["pump"].simulate(op.update_twin("pump", set={"flow": -2}))
+    assert [each.failed for each in simulation.receipt.firings] == [False, False, True, True]
+    assert "valve" not in repr((simulation.receipt, list(simulation.differences)))
 
 
 def forgeries(claim: Claim) -> Iterator[Claim]:

@@ -8,7 +8,9 @@ import pytest
 from scripts.benchmark.chain import NODE, Chain
 from tests.unit.execution import chain as memory
 from tests.unit.execution.fuzzing import execute
+from tests.unit.execution.ruling import MODEL, adopt, fired
 from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
+from tests.unit.ledger.wire import create, set_
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
@@ -62,6 +64,8 @@ def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path,
     kinds, events = set[bytes](), set[str]()
     for seed in seeds:
         logged, first, second = Logged(), tmp_path / f"a{seed}", tmp_path / f"b{seed}"
+        adopt(logged, "when flow < 0 at most once in 1h then raise low")
+        assert fired(logged.submit(create("ruled", set_("flow", -1), model=MODEL)))
         for payload in mixed_blocks(populated(logged), seed, 40):
             execute(logged, payload, EntryKind.BLOCK)
         cut = len(logged.entries) - 30

@@ -23,7 +23,9 @@ def test_an_event_raises_the_version_and_changes_nothing_else():
 
 def test_an_event_needs_an_active_twin_and_write_at_its_name():
     chain = Both()
-    chain.submit(create("pump"), put_rule("pump", "member:maker", Permission.WRITE, path="event/cold"))
+    chain.submit(
+        create("pump"), put_rule("pump", "member:maker", Permission.WRITE, path="event/cold")
+    )
     assert chain.outcome(raise_event("pump", "cold/very"), by=[MAKER]) == "COMMITTED"
     assert chain.outcome(raise_event("pump", "hot"), by=[MAKER]) == "ACCESS_DENIED"
     assert chain.outcome(raise_event("tank", "cold")) == "TWIN_NOT_FOUND"
@@ -32,7 +34,9 @@ def test_an_event_needs_an_active_twin_and_write_at_its_name():
 
 def test_an_event_is_disclosed_only_to_the_readers_of_its_name():
     chain = Chain()
-    chain.submit(create("pump"), put_rule("pump", "member:maker", Permission.READ, path="event/cold"))
+    chain.submit(
+        create("pump"), put_rule("pump", "member:maker", Permission.READ, path="event/cold")
+    )
     reader = IdentityRecord(IdentityName("maker/op"), b"", Role.OPERATOR)
     viewer, cold = Visibility(chain.state, reader, chain.now_us), raise_event("pump", "cold", 1)
     assert disclose(cold, viewer) == cold
