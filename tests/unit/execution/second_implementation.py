@@ -434,9 +434,7 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         if kind in ("send_command", "answer_command"):
             work += n * (20 + 10 * len(m.name.split("/")))
             work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
-        if kind == "raise_event":
-            work += n * (30 + 10 * len(m.name.split("/")))
-            work += len(encode(carried(m, "value"))) if m.HasField("value") else 0
+        work += event_work(m, n) if kind == "raise_event" else 0
         need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
         work += WORK[kind] + 10 * n
         work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
@@ -536,6 +534,11 @@ def value_of(m: Any) -> Any:
 def carried(m: Any, field: str) -> Any:
     """The value of a request or an answer."""
     return value_of(getattr(m, field)) if m.HasField(field) else None
+
+
+def event_work(m: Any, authors: int) -> int:
+    size = len(encode(carried(m, "value"))) if m.HasField("value") else 0
+    return size + authors * (30 + 10 * len(m.name.split("/")))
 
 
 def is_command(m: Any, field: str, limits: dict[str, int], depth: int) -> bool:
