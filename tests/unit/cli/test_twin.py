@@ -109,7 +109,9 @@ def test_a_receipt_is_printed(talk: Run) -> None:
     printed = json.loads(talk("twin", "set", "pump-7", "flow=13.0", "--json").stdout)
     assert printed["outcome"] == "COMMITTED"
     assert printed["cursor"] == "1:0"
-    assert printed["events"] == [{"kind": "TWIN_UPDATED", "subject": "pump-7", "version": 1, "effect": ""}]
+    assert printed["events"] == [
+        {"kind": "TWIN_UPDATED", "subject": "pump-7", "version": 1, "effect": ""}
+    ]
     assert "version 2" in talk("twin", "set", "pump-7", "flow=13.0").stdout
 
 
