@@ -1,7 +1,7 @@
 """Random blocks in which rules are added, accepted and disabled, and twins meet them."""
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain
 from tests.unit.execution.hostile import Hostile
@@ -20,7 +20,6 @@ from tests.unit.ledger.wire import (
     update,
 )
 from twinledger.client.operations import accept_rule, disable_rule
-from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import Signer
 from twinledger.twins.access_rules import Effect, Permission
@@ -46,7 +45,7 @@ RULES: Final = (
     'when x != y then create "Order" related by about with x = x, y = y',
     "when y.b.exists(each, each > x) then raise odd(string(x) + string(y.a))",
 )
-VALUES: Final[tuple[CanonicalValue, ...]] = (
+VALUES: Final[tuple[Any, ...]] = (
     *(0, 1, 7, -1) * 3,
     *(2**63 - 1, 0.5, -0.0, 1e308, True, None, "é", b"\xff", [1], {"a": 1, "b": [2, 0.5]}),
 )

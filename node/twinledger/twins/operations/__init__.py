@@ -8,5 +8,5 @@ use the registry too.
 Read in this order: ``kind`` (what a kind must define, beyond ``consortium.operations.kind``),
 ``guard`` (the checks before a change), ``lifecycle`` (create, update, retire), ``relationships``,
 ``policy`` (rules, sign-offs, transfer), ``telemetry`` (record), ``models`` (registering one),
-``migration``, ``commands`` and ``registry``.
+``migration``, ``commands``, ``events``, ``rules`` (those that act by themselves) and ``registry``.
 """

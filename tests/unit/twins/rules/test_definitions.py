@@ -15,7 +15,7 @@ X = {"read": "reported/x"}
 RAISE = {"raise_event": {"name": "low"}}
 
 
-def when(*actions: dict[str, object], dead_time_us: int = 0) -> dict[str, object]:
+def when(*actions: object, dead_time_us: int = 0) -> dict[str, object]:
     return {"when": {"condition": X, "actions": actions, "dead_time_us": dead_time_us}}
 
 
