@@ -183,7 +183,8 @@ def test_a_check_lists_problems_and_a_trial_refuses_them(mirrored):
 
 
 @pytest.mark.skipif(not READINGS.exists(), reason="needs the shared data")
-@pytest.mark.parametrize("per_operation", [12, pytest.param(1, marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("per_operation", [12, 1])
 def test_the_machine_would_have_had_two_work_orders(tmp_path, per_operation):
     batches: list[list[tuple[int, float]]] = [[]]
     for time, value in list(csv.reader(READINGS.read_text().splitlines()))[1:]:
