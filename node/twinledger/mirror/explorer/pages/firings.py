@@ -67,7 +67,7 @@ def _row(label: str) -> Tag:
 
 def _reasons(firing: ExplainedFiring, units: Mapping[str, str]) -> None:
     if firing.condition:
-        with _row("Tested"):
+        with _row("Formula"):
             listings.inline(shortened(firing.condition, _CONDITION_MAX))
     if firing.inputs:
         with _row("Read"):
@@ -192,7 +192,7 @@ def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -
     """Adds `fired 3 min ago`, or the reason why there is no such time."""
     if firing is None:
         guards = version.kind == "require"
-        elements.text("rejects, and never fires" if guards else "no firing yet", "quiet")
+        elements.text("never fires" if guards else "no firing yet", "quiet")
         return
     with elements.text(*(("failed ", "attention") if firing.failed else ("fired ", ""))):
         visit.age(firing.time_us)

@@ -56,7 +56,8 @@ def _table(visit: Visit, listed: _Rows) -> None:
             version = _in_force(rule)
             with cell():
                 elements.rule_link(rule.name, "name")
-            cell().classes("listing").write(version.kind)
+            with cell():
+                elements.text(version.kind, "listing")
             with cell():
                 _scope(version)
             with cell():
