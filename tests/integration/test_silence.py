@@ -223,7 +223,6 @@ async def one_lost_and_others_leave(membership: Membership) -> None:
     await check_serves(membership, last)
 
 
-@pytest.mark.full
 def test_healthy_nodes_leave_while_another_is_lost_and_writes_go_on(tmp_path):
     lived(tmp_path, 4, one_lost_and_others_leave)
 

@@ -17,7 +17,6 @@ from typing import Any, cast
 import grpc
 import pytest
 
-from tests.lengths import only_full
 from tests.memory import peak_memory
 from tests.transport_keys import credential
 from twinledger.credentials.certificates import to_pem
@@ -311,14 +310,13 @@ def test_the_kernel_gives_all_new_connections_to_the_server_that_takes_over():
                 previous.accept()
 
 
-@pytest.mark.parametrize("count", [CONNECTIONS // 4, *only_full([CONNECTIONS])])
-def test_unauthenticated_connections_during_a_credential_change_do_not_stop_a_node(count: int):
+def test_unauthenticated_connections_during_a_credential_change_do_not_stop_a_node():
     """Servers that are given new credentials while they run die after 200 to 13,000 of them."""
     with (
         running(SERVER) as (server, address),
         ThreadPoolExecutor(AT_ONCE) as strangers,
     ):
-        for _ in strangers.map(knock, [address] * count):
+        for _ in strangers.map(knock, [address] * CONNECTIONS):
             assert server.poll() is None, "it died"
 
 
