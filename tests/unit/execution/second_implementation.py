@@ -2,7 +2,8 @@
 
 On nothing but hashes, PyNaCl and the generated stubs. `Ledger` takes a genesis file and the entries
 of the log, and derives the header of each block. It believes the genesis file, and executes every
-block by version 1 of the protocol. Names in quotes are sections of the page.
+block by version 1 of the protocol. Names in quotes are sections of the page. "Rules" is added by
+rules/second_rules.py.
 """
 
 import json
@@ -173,6 +174,7 @@ NAME: Final = "[A-Za-z0-9._-]{1,64}"
 IDENTITY: Final = f"{NAME}/{NAME}"
 TWIN: Final = "[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 RELATIONSHIP: Final = r"[A-Za-z][A-Za-z0-9_]{0,63}(\.[A-Za-z][A-Za-z0-9_]{0,63})?"
+RULE_NAME: Final = "[a-z][a-z0-9-]{0,47}"
 SEGMENT: Final = "[A-Za-z0-9_.-]{1,64}"
 ROLE: Final = "(admin|operator|device|auditor)"
 PARTY: Final = f"member:{NAME}(:{ROLE})?|identity:{IDENTITY}"
@@ -372,6 +374,9 @@ WORK: Final = {
     "raise_event": 120,
     "register_model": 3000,
     "admit_identity": 40,
+    "add_rule": 400,
+    "accept_rule": 500,
+    "disable_rule": 400,
     "revoke_identity": 3000,
     "rotate_key": 400,
     "propose": 4700,
@@ -424,38 +429,44 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
     for author in body.authors:
         need(matches(IDENTITY, author.identity))
         need(len(author.public_key) == 32 and author.suite == 1)
-    work = 40 + 10 * n
-    for operation in body.operations:
-        kind = operation.WhichOneof("kind")
-        need(kind)
-        m = getattr(operation, kind)
-        texts = () if kind == "register_model" else TEXTS  # its `model` is a message
-        need(all(matches(form, getattr(m, name)) for name, form in texts if hasattr(m, name)))
-        if kind in ("send_command", "answer_command"):
-            work += n * (20 + 10 * len(m.name.split("/")))
-            work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
-        work += event_work(m, n) if kind == "raise_event" else 0
-        need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
-        work += WORK[kind] + 10 * n
-        work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
-        if kind == "register_model":
-            work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
-            work += 2 * len(m.model.SerializeToString())
-        if kind == "migrate_twin":
-            work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
-            work += 100 * len(m.relationships) + m.value_bytes
-        for change in getattr(m, "changes", ()):
-            work += 10 + n * (5 * len(change.path.split("/")) + 10) + 4 * items_in(change.set)
-        for batch in m.batches if kind == "record" else ():
-            work += 500 + n * (10 + 5 * len(batch.series.split("/")))
-            work += 2 * len(batch.doubles) + 6 * len(batch.ints)
-            work += sum(8 + len(encode(value_of(each))) for each in batch.values)
-        if (kind == "admit_identity" and m.role == 1) or (
-            kind == "rotate_key" and m.HasField("endorsement")
-        ):
-            work += 3000
+    work = 40 + 10 * n + sum(operation_work(each, n, limits) for each in body.operations)
     need(work <= limits["max_block_work"])
     return signed, body, work
+
+
+def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
+    """Returns the work of a well-formed operation with n authors."""
+    work = 0
+    kind = operation.WhichOneof("kind")
+    need(kind)
+    m = getattr(operation, kind)
+    texts = () if kind == "register_model" else TEXTS  # its `model` is a message
+    need(all(matches(form, getattr(m, name)) for name, form in texts if hasattr(m, name)))
+    if kind in ("send_command", "answer_command"):
+        work += n * (20 + 10 * len(m.name.split("/")))
+        work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
+    work += event_work(m, n) if kind == "raise_event" else 0
+    need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
+    work += WORK[kind] + 10 * n
+    work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
+    if kind == "register_model":
+        work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
+        work += 2 * len(m.model.SerializeToString())
+    if kind == "migrate_twin":
+        work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
+        work += 100 * len(m.relationships) + m.value_bytes
+    for change in getattr(m, "changes", ()):
+        work += 10 + n * (5 * len(change.path.split("/")) + 10) + 4 * items_in(change.set)
+    for batch in m.batches if kind == "record" else ():
+        work += 500 + n * (10 + 5 * len(batch.series.split("/")))
+        work += 2 * len(batch.doubles) + 6 * len(batch.ints)
+        work += sum(8 + len(encode(value_of(each))) for each in batch.values)
+    if (kind == "admit_identity" and m.role == 1) or (
+        kind == "rotate_key" and m.HasField("endorsement")
+    ):
+        work += 3000
+    work += 4 * m.definition.ByteSize() if kind == "add_rule" else 0
+    return work
 
 
 def check_key_proofs(operation: Any) -> None:
@@ -670,6 +681,8 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
         and are_parties(m.sign_off, limits)
     ),
     "delete_sign_off": lambda m, _: is_policy_path(m.path),
+    "accept_rule": lambda m, _: matches(f"{NAME}/{RULE_NAME}", m.rule),
+    "disable_rule": lambda m, _: matches(f"{NAME}/{RULE_NAME}", m.rule),
     "admit_identity": lambda m, _: (
         is_key(m.public_key) and 1 <= m.role <= 4 and are_valid_times(m) and is_endorsed(m)
     ),
@@ -1198,6 +1211,7 @@ class Ledger:
         body, content, _ = read_file(genesis)
         self.chain_id, self.height, self.time_us = domain("genesis", body), 0, content["time_us"]
         self.used: frozenset[bytes] = frozenset()
+        self.work = 0  # of the newest block with transactions
         self.state: State = {}
         members = {row["name"]: member_of(row) for row in content["members"]}
         consortium = {"name": content["name"], "epoch": 0, "set_number": 0, "leaving": {}}
@@ -1255,18 +1269,23 @@ class Ledger:
             full |= all_work > limits["max_block_work"]
             outcome: list[Any] = [b"", "NOT_CONSUMED", []]
             if signed and not full and self._counts(signed, body, limits):
-                transaction = Transaction(self, limits, signed.body, body, index)
+                transaction = self.begin(limits, signed.body, body, index)
                 self.used |= {transaction.id}
                 try:
                     outcome = [transaction.id, "COMMITTED", transaction.execute()]
                     self.state, new_set = transaction.state, new_set or transaction.new_set
                 except (RefusedError, struct.error):
                     outcome = [transaction.id, "REJECTED", []]
+                all_work += transaction.rule_work
             receipts.append(encode([1, *outcome]))
+        self.work = all_work
         if new_set:
             consortium = load_consortium(self.state)
             store_consortium(self.state, consortium | {"set_number": consortium["set_number"] + 1})
         return receipts
+
+    def begin(self, limits: dict[str, int], raw: bytes, body: Any, index: int) -> "Transaction":
+        return Transaction(self, limits, raw, body, index)
 
     def _counts(self, signed: Any, body: Any, limits: dict[str, int]) -> bool:
         """Whether a transaction counts that is well-formed and has room."""
@@ -1365,7 +1384,8 @@ class Transaction:
         self.agreed = ledger.agreed  # the consortium before the block
         self.id, self.body, self.operation = domain("transaction", raw), body, 0
         self.authors: list[Author] = []
-        self.new_set = False
+        self.new_set, self.rule_work = False, 0
+        self.history_id, self.salt = self.id, body.salt  # an effect has its own
 
     def execute(self) -> list[Event]:
         """Executes all operations and returns their events; refuses when one is rejected."""
@@ -1402,14 +1422,15 @@ class Transaction:
 
     def update(self, twin_id: str, record: Map, event: str) -> Event:
         version = record["version"] = record["version"] + 1
-        update = [twin_id, version, self.id, self.operation, self.height, Timestamp(self.time_us)]
+        time = Timestamp(self.time_us)
+        update = [twin_id, version, self.history_id, self.operation, self.height, time]
         record["history"] = domain("history", record["history"] + encode(update))
         self.put(f"twin/{twin_id}", record)
         return [event, twin_id, version]
 
     def origin(self, m: Any, key: str) -> Map:
         """Origin and salt of a record in a twin's tree."""
-        salt = self.body.salt + struct.pack(">I", self.operation) + key.encode()
+        salt = self.salt + struct.pack(">I", self.operation) + key.encode()
         origin = {
             "transaction": self.id,
             "authors": [author.identity for author in self.authors],
@@ -1422,7 +1443,7 @@ class Transaction:
 
     def chained_salt(self, key: str) -> bytes:
         """The salt of the next record at a key of the state tree."""
-        content = self.body.salt + struct.pack(">I", self.operation) + key.encode()
+        content = self.salt + struct.pack(">I", self.operation) + key.encode()
         return domain("twin-salt", content + self.state.get(key, b""))[:16]
 
     def create_twin(self, m: Any) -> Event:
@@ -1707,7 +1728,8 @@ class Transaction:
 
     def need_signers(self, sign_off: list[str]) -> None:
         _, _, required, *parties = sign_off
-        need(matched(self.authors, parties) >= int(required))
+        signers = [author for author in self.authors if "@" not in author.identity]  # no rule
+        need(matched(signers, parties) >= int(required))
 
     def put_access_rule(self, m: Any) -> Event:
         return self.change_policy(m, m.rule, 0)

@@ -35,6 +35,7 @@ from tests.unit.execution.hostile import (
     ruling,
     voting,
 )
+from tests.unit.execution.rules.second_rules import LedgerWithRules
 from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import (
     LIMITS,
@@ -75,7 +76,7 @@ class Both(Chain):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.second = Ledger(self.genesis.raw)
+        self.second: Ledger = LedgerWithRules(self.genesis.raw)
         assert self.second.header == self.newest.header.encode()
 
     def execute(
