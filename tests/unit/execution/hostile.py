@@ -18,6 +18,7 @@ from tests.unit.consortium.governed import join_of
 from tests.unit.consortium.liars import evidence_against
 from tests.unit.consortium.recovery.drafting import fresh, recovery, statement
 from tests.unit.execution.chain import START_US, Chain, identities, member, signer
+from tests.unit.execution.ruling import definition
 from tests.unit.ledger.wire import (
     admit,
     batch,
@@ -40,8 +41,11 @@ from tests.unit.ledger.wire import (
 )
 from tests.unit.twins.models.build import model, prop
 from twinledger.client.operations import (
+    accept_rule,
+    add_rule,
     admit_identity,
     answer_command,
+    disable_rule,
     raise_event,
     register_model,
     replace_node,
@@ -76,8 +80,10 @@ from twinledger.ledger.names import IdentityName, MemberName, member_of
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, assemble, author_names, signature
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.rules.records import load_head
 from twinledger.v1 import governance_pb2
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 T = TypeVar("T")
@@ -86,6 +92,11 @@ FOUNDERS: Final = ("a", "b", "c", "d", "e")
 APPLICANTS: Final = ("f", "g")
 TWINS: Final = ("pump", "valve", "tank")
 PATHS: Final = ("x", "x/y", "z")
+RULES: Final = (
+    "require x != 1",
+    "derive y = [x + 1]",
+    'when x != 1 then raise odd(x) create "" related by about set x = x on feeds',
+)
 PERMISSIONS: Final = tuple(Permission)
 
 # As they stand in JSON: what a program may trip over, or take for something else.
@@ -180,6 +191,7 @@ class Hostile:
             *(self._vote, self._vote, self._vote, self._admit, self._admit, self._revoke),
             *(self._rotate, self._propose, self._withdraw, self._update_node, self._replace_node),
             *(self._submit_evidence, self._twin, self._twin, self._policy, self._policy),
+            self._rule,
         )
 
     def transaction(self, chain: Chain) -> bytes:
@@ -503,6 +515,18 @@ class Hostile:
                 lambda: transfer(twin_id, self._member()),
             )
         )()
+
+    def _rule(self, chain: Chain) -> Operation:
+        """Adds, accepts or disables a rule; mostly the one that `_about` has, once it has one."""
+        name = self._mostly(f"{self._member()}/rule", ("", "a/Rule", "a/rule@1", "é/x"))
+        latest = load_head(chain.state, f"{self._about}/rule").latest
+        version = self._mostly(latest, (0, latest + 1, 2**32 - 2))
+        if latest and self._random.random() < 0.8:
+            everywhere = self._random.random() < 0.5
+            accept, disable = accept_rule(name, version), disable_rule(name, everywhere=everywhere)
+            return self._one_of((accept, accept, disable))
+        new = definition(self._one_of(RULES), scope=f'twin "{self._one_of(TWINS)}"')
+        return add_rule(self._mostly(new, (RuleDefinition(),)), version + 1)
 
     def _policy(self, _chain: Chain) -> Operation:
         twin_id = self._one_of(TWINS)

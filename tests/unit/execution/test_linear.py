@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.execution.chain import START_US, UTILITY, Chain, signer
+from tests.unit.execution.ruling import adopted, definition
 from tests.unit.execution.steps import steps
 from tests.unit.ledger.wire import (
     admit,
@@ -26,7 +27,7 @@ from tests.unit.ledger.wire import (
     update,
 )
 from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
-from twinledger.client.operations import answer_command, register_model, send_command
+from twinledger.client.operations import answer_command, disable_rule, register_model, send_command
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
@@ -121,6 +122,23 @@ def modelling(size: int) -> Iterator[Operation]:
         yield create(f"t{number}", set_("x", 1), model=model_id)
 
 
+def adopting(size: int) -> Iterator[Operation]:
+    """Ever more versions of one rule, each of which runs once and is withdrawn."""
+    for version in range(1, size // 4 + 1):
+        yield from adopted(definition("derive y = x", scope='twin "pump"'), version=version)
+        yield update("pump", set_("x", version))
+        yield disable_rule("utility/rule", everywhere=True)
+
+
+def firing(size: int) -> Iterator[Operation]:
+    """A rule that relates ever more new twins to its own, and follows a relationship."""
+    body = 'when x == 1 then create "Order" related by about set y = x on feeds raise made'
+    yield from adopted(definition(body, scope='twin "pump"'))
+    yield relate("pump", "feeds", "pump")
+    for number in range(size // 2):
+        yield update("pump", set_("x", number % 2))
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "properties above and below one another": turning,
     "new properties": setting,
@@ -132,6 +150,8 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "models": modelling,
     "identities": admitting,
     "commands": commanding,
+    "versions of a rule": adopting,
+    "firings": firing,
 }
 
 

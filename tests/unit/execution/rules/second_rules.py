@@ -270,9 +270,9 @@ class WithRules(RuleOperations):
             return None
         self.pay(200)
         time, last = self.time_of_cause(rule), get(self.state, rule.fired_key)
+        plan = Plan(time, self.seed(rule, heads[rule.twin_id]), [])
         if dead_time and last and time - last["time_us"] < dead_time:
             return None
-        plan = Plan(time, self.seed(rule, heads[rule.twin_id]), [])
         with suppress(RefusedError):
             for position in range(len(rule.tree["actions"])):
                 plan.effects.extend(self.effects_of(reading, position, plan))

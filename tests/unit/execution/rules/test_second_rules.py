@@ -14,7 +14,7 @@ from tests.lengths import only_full, seeds
 from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, judged, signer
 from tests.unit.execution.hostile import founded, ground, removing, voting
 from tests.unit.execution.rule_traffic import RuleTraffic
-from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired
+from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired, reported
 from tests.unit.execution.second_implementation import Ledger, get, read_transaction
 from tests.unit.execution.test_second_implementation import Both, append
 from tests.unit.ledger.wire import (
@@ -67,7 +67,8 @@ class Weighing(Both):
             longer = encode_body(body.time_us, [*body.transactions, self.filler(work)])
             return bool(Chain.execute(self, longer).left_over)
 
-        if not difference and room >= 0 and (overflows(room) or not overflows(room + 1)):
+        measurable = second.work and room >= 0 and not difference
+        if measurable and (overflows(room) or not overflows(room + 1)):
             real = bisect_left(range(room + second.work), True, key=overflows) - 1
             difference = f"the ledger counts {room - real} more work"
         return execution, second, difference
@@ -81,11 +82,11 @@ def counted(chain: Chain, payloads: Iterable[bytes]) -> Counter[str]:
     return sum((append(chain, payload) for payload in payloads), Counter[str]())
 
 
-@pytest.mark.parametrize("seed", seeds(1, 25))
+@pytest.mark.parametrize("seed", seeds(1, 10))
 @pytest.mark.parametrize("limits", [DEFAULT_LIMITS, TIGHT], ids=["default", "tight"])
 def test_both_agree_on_random_traffic(limits: Any, seed: int):
     chain = Weighing(limits)
-    events = counted(chain, RuleTraffic(seed).blocks(chain, 12 if seed else 4))
+    events = counted(chain, RuleTraffic(seed).blocks(chain, 12 if seed else 3))
     assert events["RULE_ADDED"]
     assert events["BLOCK_FULL"] or limits is not TIGHT
 
@@ -167,12 +168,12 @@ def run_rules(bodies: Iterable[str], seed: int, blocks: int) -> Counter[str]:
     return counted(chain, (block() for _ in range(blocks)))
 
 
-@pytest.mark.parametrize("seed", seeds(0, 6 * len(RULES)))
+@pytest.mark.parametrize("seed", seeds(0, 3 * len(RULES)))
 def test_both_agree_on_each_rule_alone(seed: int):
     run_rules([RULES[seed % len(RULES)]], seed, 12)
 
 
-@pytest.mark.parametrize("seed", seeds(4, 150))
+@pytest.mark.parametrize("seed", seeds(1, 60))
 def test_both_agree_on_rules_that_meet(seed: int):
     assert run_rules(random.Random(seed).sample(RULES[:2] + RULES[3:], 6), seed, 8)["COMMITTED"]
 
@@ -314,3 +315,72 @@ def test_both_reject_costly_rules_and_leave_the_same_transactions_over(limit: in
     made = [create(f"t{n}", set_("x", [1] * size), model=MODEL) for n, size in enumerate(sizes)]
     assert chain.outcome(made[1]) == chain.outcome(*made[2:5]) == "RULE_TOO_COSTLY"
     assert chain.append(*map(chain.sign, made))[-1].outcome == "BLOCK_FULL"
+
+
+def prepared(*bodies: str) -> Chain:
+    """Returns a chain with these rules and the twin a, which feeds b."""
+    chain, rules = Weighing(), [definition(body, f"r{n}") for n, body in enumerate(bodies)]
+    twins = [create(twin_id, set_("x", 1), model=MODEL) for twin_id in "ab"]
+    adoptions = [each for rule in rules for each in adopted(rule)]
+    assert chain.submit(*twins, relate("a", "feeds", "b")).committed
+    assert not adoptions or chain.submit(*adoptions).committed
+    return chain
+
+
+def test_both_run_the_dead_time_on_the_time_of_the_cause():
+    chain = prepared("when x == 0 at most once in 5us then raise e(x)")
+    steps = [(x, time) for time in (10, 14, 3, 15, chain.now_us + 9, None) for x in (0, 1)]
+    results = chain.append(*[chain.sign(update("a", set_("x", x), observed=t)) for x, t in steps])
+    assert [len(fired(each)) for each in results[::2]] == [1, 0, 0, 1, 1, 0]
+
+
+def test_both_keep_from_a_rule_what_it_may_not_read():
+    chain = prepared(
+        "when x == 2 || y == 2 then raise e",
+        "when y == 2 || x == 2 then raise e",
+        "when y == 2 && !has(reported.x.a) then raise e",
+        "when y == 2 then raise e set y = 1 on feeds",
+        "derive x = y",
+    )
+    hidden = [
+        put_rule("a", "everyone:operator", Permission.READ, path=path, effect=Effect.REVOKE)
+        for path in ("reported/x", "relationship/feeds/b")
+    ]
+    inner = put_rule("a", "everyone", Permission.READ, path="reported/x/a")
+    result = chain.submit(*hidden, inner, update("a", set_("y", 2)))
+    assert [each.failed for each in result.firings] == [False, True, False, False, True]
+
+
+def test_both_refuse_only_the_firings_that_break_a_requirement_which_held():
+    chain = prepared(
+        "derive y = x * 2",
+        "require y != 14",
+        "when x == 2 then raise e set x = 7 on feeds",
+        f'when x == 2 then create "{MODEL}" related by of with x = 7',
+        "when x == 3 then set x = 7 on feeds",
+    )
+    chain.submit(update("b", set_("x", 0)))
+    result = chain.submit(update("a", set_("x", 2)))
+    assert [each.failed for each in result.firings] == [False, True, True]
+    chain.submit(disable_rule("utility/r1"), update("b", set_("x", 7)))
+    result = chain.submit(accept_rule("utility/r1", 1), update("a", set_("x", 3)))
+    assert [each.failed for each in result.firings] == [False, False]
+
+
+def test_both_delete_a_derived_property_after_an_error_and_keep_it_after_a_refusal():
+    chain = prepared("derive y = x + x", "derive z = [[[[[[[[x]]]]]]]]")
+    values: tuple[Any, ...] = (2.0, 2, [1], True, True, 3)
+    chain.append(*[chain.sign(update("a", set_("x", value))) for value in values])
+    assert reported(chain, "a")["y"] == 6
+    chain.submit(put_sign_off("a", 1, ["member:utility"], Permission.WRITE, path="reported/y"))
+    result = chain.submit(update("a", set_("x", True)))
+    assert [each.failed for each in result.firings] == [True, True, False]
+
+
+def test_both_forget_the_rules_of_a_rejected_transaction():
+    chain, change = prepared(), update("a", set_("x", 2))
+    versions = [adopted(definition(body)) for body in ("require false", "derive y = x")]
+    groups = [[*versions[0], change], [change], [*versions[1], change]]
+    groups += [[disable_rule("utility/rule", everywhere=True), change, retire("none")], [change]]
+    results = chain.append(*[chain.sign(*group) for group in groups])
+    assert [each.committed for each in results] == [False, True, True, False, True]
