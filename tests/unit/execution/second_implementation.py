@@ -466,7 +466,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     ):
         work += 3000
     work += 4 * m.definition.ByteSize() if kind == "add_rule" else 0
-    return work
+    return int(work)
 
 
 def check_key_proofs(operation: Any) -> None:

@@ -196,7 +196,7 @@ SET_X: Final = {"path": "reported/x", "value": TRUE}
 EXPRESSIONS: Final[tuple[Any, ...]] = (
     *({}, V, nested(32), nested(33), X | {"arguments": [X]}, call("literal"), call("")),
     *[call("list", *[call("now")] * size) for size in (999, 1_000)],
-    *[{"literal": each} for each in ({}, {"null_value": False}, {"list_value": {}})],
+    *[{"literal": each} for each in list[Any](({}, {"null_value": False}, {"list_value": {}}))],
     *[{"literal": each} for each in ({"double_value": float("inf")}, {"timestamp_value": -1})],
     *[{"literal": {"string_value": "x" * size}} for size in (16_350, 16_384)],
     *[{"read": each} for each in ("reported", "event/x", "telemetry" + "/a" * 16)],
