@@ -5,6 +5,7 @@ from typing import Final
 
 from sqlalchemy import select
 
+from twinledger.client.rule_rights import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium
@@ -17,6 +18,7 @@ from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.printing import print_rule
 from twinledger.v1.model_pb2 import Model
+from twinledger.v1.rule_pb2 import RuleDefinition
 
 _MODELS_MAX: Final = 256
 _SERIES_MAX: Final = 1_000
@@ -45,16 +47,22 @@ def checked(view: View, text: str) -> Checked:
         LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND or MODEL_NOT_FOUND.
     """
     definition = parse_rule(text)
-    twin_model, series = "", list[str]()
-    if definition.WhichOneof("scope") == "twin_id":
-        twin_model, name = view.twin(definition.twin_id).model, schema.series.c.name
-        query = select(name).where(
-            schema.series.c.twin_id == definition.twin_id,
-            rights.reads(view, schema.series.c.twin_id, SERIES_PREFIX + name),
-        )
-        series = [row.name for row in view.rows(query.order_by(name).limit(_SERIES_MAX))]
+    twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])
-    return check_rule(text, models=models, twin_model=twin_model, series=series)
+    return check_rule(text, models=models, twin_model=twin_model, series=_series(view, definition))
+
+
+def _series(view: View, definition: RuleDefinition) -> list[str]:
+    """Returns the readable series of a rule's one twin, or of the first twins of its model."""
+    twins, series = schema.twins.c, schema.series.c
+    twin_id = definition.twin_id
+    scope = twins.twin_id == twin_id if twin_id else twins.model == definition.model
+    first = select(twins.twin_id).where(scope, ~twins.retired, rights.sees(view, twins.twin_id))
+    query = select(series.name).where(
+        series.twin_id.in_(first.order_by(twins.twin_id).limit(SAMPLED_TWINS)),
+        rights.reads(view, series.twin_id, SERIES_PREFIX + series.name),
+    )
+    return [row.name for row in view.rows(query.distinct().order_by("name").limit(_SERIES_MAX))]
 
 
 def _with_needed(view: View, model_ids: Iterable[str]) -> dict[str, Model]:

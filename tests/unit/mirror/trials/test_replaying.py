@@ -172,6 +172,13 @@ def test_a_trial_says_that_history_is_pruned(mirrored, tmp_path):
     assert (trial.complete, "before block 4" in trial.notes[-1]) == (False, True)
 
 
+def test_a_bare_name_means_a_series_of_a_labels_twins_as_it_does_when_the_rule_is_added(mirrored):
+    trial = tried(mirrored, COLD.replace("telemetry.", ""), each_sample=True)
+    assert (trial.count, "when telemetry.heat < 40" in trial.text) == (3, True)
+    hidden = ask(mirrored, checking.check, 'rule r for twin "b" require heat > 0', by=GUEST)
+    assert "reported.heat" in hidden.text
+
+
 def test_a_check_lists_problems_and_a_trial_refuses_them(mirrored):
     result = ask(mirrored, checking.check, 'rule r for twin "a" require heat > 0')
     assert (result.valid, "telemetry.heat > 0" in result.text) == (True, True)
