@@ -17,7 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
 from twinledger.twins.access import Access
-from twinledger.twins.access_rules import COMMANDS, EVENTS, Permission
+from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permission
 from twinledger.twins.policy import NO_POLICY, Policy
 from twinledger.twins.rules.definitions import ActionKind, read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -73,6 +73,8 @@ def needs_of(message: RuleDefinition) -> list[Need]:
         needs.append(Need("", Permission.WRITE, definition.path))
     for action in definition.actions:
         related = action.relationship
+        if related and action.kind is not ActionKind.CREATE:
+            needs.append(Need("", Permission.READ, f"{RELATIONSHIPS}/{related}"))
         if action.kind is ActionKind.SET:
             needs += [Need(related, Permission.WRITE, path) for path, _ in action.assignments]
         elif action.kind is ActionKind.SEND:

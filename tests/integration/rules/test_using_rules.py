@@ -157,6 +157,9 @@ def test_a_right_is_missing_where_it_is_revoked_or_needs_a_sign_off(world: World
         ("guarded-1", "reported/a", False),
         ("valve-1", "desired/open", True),
     ]
+    ledger.access.revoke("guarded-1", "everyone:operator", [Permission.READ], path="relationship")
+    rights = ledger.rules.rights("r@1", ledger.rules.check(text).definition)
+    assert ("guarded-1", "relationship/feeds") in [(e.twin_id, e.path) for e in rights.missing]
 
 
 def test_a_batcher_loses_only_the_sample_that_a_rule_rejects(world: World):
