@@ -78,7 +78,7 @@ COMMANDS = {
         f"{_HERE}.consortium.group",
         "consortium",
         "client",
-        "Join, see the members, and vote on members and rules.",
+        "Join, see the members, and vote on members and limits.",
         _ADMINISTERING,
     ),
     "genesis": LazyCommand(

@@ -87,7 +87,7 @@ class AccessControl:
         """Removes the rule with this path, subject and effect from the policy.
 
         Raises:
-            Rejected: RULE_NOT_FOUND among others.
+            Rejected: NO_SUCH_POLICY_ENTRY among others.
         """
         operation = operations.delete_rule(
             twin_id, subject, path=path, effect=effect, expected_version=expected_version
@@ -129,7 +129,7 @@ class AccessControl:
         """Removes the sign-off at a path; this needs the signatures that the sign-off requires.
 
         Raises:
-            Rejected: RULE_NOT_FOUND or SIGN_OFF_MISSING among others.
+            Rejected: NO_SUCH_POLICY_ENTRY or SIGN_OFF_MISSING among others.
         """
         operation = operations.delete_sign_off(
             twin_id, path=path, expected_version=expected_version

@@ -207,7 +207,7 @@ def read_rule(message: access_pb2.AccessRule, limits: Limits) -> Rule:
     """Reads a rule from the wire.
 
     Raises:
-        LedgerError: BAD_POLICY_PATH, BAD_SUBJECT or BAD_RULE.
+        LedgerError: BAD_POLICY_PATH, BAD_SUBJECT or BAD_ACCESS_RULE.
     """
     path = read_path(message.path, limits.max_path_depth)
     return Rule(
@@ -220,9 +220,9 @@ def read_rule(message: access_pb2.AccessRule, limits: Limits) -> Rule:
 
 
 def read_effect(number: int) -> Effect:
-    """Reads an effect from the wire, or raises BAD_RULE."""
+    """Reads an effect from the wire, or raises BAD_ACCESS_RULE."""
     if number not in _EFFECTS:
-        raise LedgerError(Code.BAD_RULE, "a rule grants or revokes")
+        raise LedgerError(Code.BAD_ACCESS_RULE, "a rule grants or revokes")
     return Effect(number)
 
 
@@ -230,7 +230,7 @@ def read_sign_off(message: access_pb2.SignOff, limits: Limits) -> SignOff:
     """Reads a sign-off from the wire.
 
     Raises:
-        LedgerError: BAD_POLICY_PATH, BAD_SUBJECT, BAD_RULE or BAD_SIGN_OFF.
+        LedgerError: BAD_POLICY_PATH, BAD_SUBJECT, BAD_ACCESS_RULE or BAD_SIGN_OFF.
     """
     path = read_path(message.path, limits.max_path_depth)
     permissions = _read_permissions(message.permissions, path)
@@ -256,13 +256,17 @@ def _read_permissions(numbers: Iterable[int], path: PolicyPath) -> Permission:
     for number in numbers:
         permission = _PERMISSIONS.get(number)
         if permission is None or permission in permissions:
-            raise LedgerError(Code.BAD_RULE, f"permission {number} is unknown, or named twice")
+            raise LedgerError(
+                Code.BAD_ACCESS_RULE, f"permission {number} is unknown, or named twice"
+            )
         if not _can_apply(permission, path):
             where = excerpt(path) if path else "the whole twin"
-            raise LedgerError(Code.BAD_RULE, f"there is nothing to {permission.name} at {where}")
+            raise LedgerError(
+                Code.BAD_ACCESS_RULE, f"there is nothing to {permission.name} at {where}"
+            )
         permissions |= permission
     if not permissions:
-        raise LedgerError(Code.BAD_RULE, "it names no permission")
+        raise LedgerError(Code.BAD_ACCESS_RULE, "it names no permission")
     return permissions
 
 

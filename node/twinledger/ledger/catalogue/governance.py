@@ -53,7 +53,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.PROPOSAL_EXPIRED: Entry(
         "The time to vote on the proposal is over",
-        "Propose it again, and vote within the time that the rule proposal_lifetime_us allows.",
+        "Propose it again, and vote within the consortium's proposal_lifetime_us.",
         STATE,
     ),
     Code.PLAN_CHANGED: Entry(

@@ -123,7 +123,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.ACCESS_DENIED: Entry(
         "This is not allowed",
-        f"Sign as a permitted identity; {Step.EXPLAIN_ACCESS} names the rule that decides.",
+        f"Sign as a permitted identity; {Step.EXPLAIN_ACCESS} names the deciding access rule.",
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(
@@ -132,18 +132,18 @@ TWINS: dict[Code, Entry] = {
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(
-        "The path of the rule is not allowed",
-        "Use an empty path for the whole twin, or reported, desired, relationship, telemetry or"
-        " command and what follows it.",
+        "The path of the access rule or sign-off is not allowed",
+        "Use an empty path for the whole twin, or reported, desired, relationship, telemetry,"
+        " command or event and what follows it.",
         INVALID,
     ),
     Code.BAD_SUBJECT: Entry(
-        "The rule does not say in a valid form whom it is for",
+        "The access rule does not say in a valid form whom it is for",
         "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME.",
         INVALID,
     ),
-    Code.BAD_RULE: Entry(
-        "The rule could never apply",
+    Code.BAD_ACCESS_RULE: Entry(
+        "The access rule could never apply",
         "Say whether it grants or revokes, and name at least one permission, each once, that can"
         " apply at the path.",
         INVALID,
@@ -154,13 +154,13 @@ TWINS: dict[Code, Entry] = {
         " there are parties.",
         INVALID,
     ),
-    Code.RULE_NOT_FOUND: Entry(
-        "The twin's policy has no such rule",
+    Code.NO_SUCH_POLICY_ENTRY: Entry(
+        "The twin's policy has no such access rule or sign-off",
         "List the policy to see its rules; those that expired are dropped with its next change.",
         MISSING,
     ),
-    Code.TOO_MANY_RULES: Entry(
-        "The twin's policy would have more rules, or longer ones, than the consortium allows",
+    Code.POLICY_TOO_LARGE: Entry(
+        "The twin's policy would have more access rules, or longer ones, than are allowed",
         "Take rules out, or use one for a member, a role or a shorter path.",
         STATE,
     ),

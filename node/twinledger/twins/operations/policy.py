@@ -59,7 +59,7 @@ def put_rule(state: StateDraft, operation: PutAccessRule, context: Context) -> E
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            TOO_MANY_RULES.
+            POLICY_TOO_LARGE.
     """
     guard, policy = _administered(state, operation, operation.rule.path, context)
     policy = _bounded(operation.twin_id, policy.with_rule(operation.rule), context.limits)
@@ -99,13 +99,13 @@ def delete_rule(state: StateDraft, operation: DeleteAccessRule, context: Context
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            RULE_NOT_FOUND.
+            NO_SUCH_POLICY_ENTRY.
     """
     guard, policy = _administered(state, operation, operation.path, context)
     rule = policy.rule(operation.path, operation.subject, operation.effect)
     if rule is None:
         named = f"{operation.effect.name.lower()} rule for {operation.subject.text}"
-        raise LedgerError(Code.RULE_NOT_FOUND, f"{guard.part(operation.path)} has no {named}")
+        raise LedgerError(Code.NO_SUCH_POLICY_ENTRY, f"{guard.part(operation.path)} has no {named}")
     return _store(state, guard.twin, policy.without_rule(rule), context)
 
 
@@ -135,7 +135,7 @@ def put_sign_off(state: StateDraft, operation: PutSignOff, context: Context) -> 
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            TOO_MANY_RULES.
+            POLICY_TOO_LARGE.
     """
     guard, policy = _administered(state, operation, operation.sign_off.path, context)
     _require_existing_sign_off(guard, policy, operation.sign_off.path)
@@ -171,11 +171,13 @@ def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Contex
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            RULE_NOT_FOUND.
+            NO_SUCH_POLICY_ENTRY.
     """
     guard, policy = _administered(state, operation, operation.path, context)
     if policy.sign_off(operation.path) is None:
-        raise LedgerError(Code.RULE_NOT_FOUND, f"{guard.part(operation.path)} has no sign-off")
+        raise LedgerError(
+            Code.NO_SUCH_POLICY_ENTRY, f"{guard.part(operation.path)} has no sign-off"
+        )
     _require_existing_sign_off(guard, policy, operation.path)
     return _store(state, guard.twin, policy.without_sign_off(operation.path), context)
 
@@ -250,14 +252,14 @@ def _require_existing_sign_off(guard: Guard, policy: Policy, path: PolicyPath) -
 
 
 def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:
-    """Returns the policy, or raises TOO_MANY_RULES. Removals are never limited."""
+    """Returns the policy, or raises POLICY_TOO_LARGE. Removals are never limited."""
     limit = limits.max_policy_rules
     if policy.size > limit or len(policy.encode()) > limit * RULE_BYTES:
         detail = (
             f"the policy of {twin_id} would be too large; "
             f"the limit is {limit} rules and sign-offs in {limit * RULE_BYTES:,} bytes"
         )
-        raise LedgerError(Code.TOO_MANY_RULES, detail)
+        raise LedgerError(Code.POLICY_TOO_LARGE, detail)
     return policy
 
 

@@ -125,7 +125,7 @@ def test_a_policy_without_rules_leaves_nothing_behind(chain: Chain):
     assert chain.state.get(policy_key(PUMP)) is not None
     assert chain.outcome(delete_rule("pump", "everyone")) == "COMMITTED"
     assert chain.state.get(policy_key(PUMP)) is None
-    assert chain.outcome(delete_rule("pump", "everyone")) == "RULE_NOT_FOUND"
+    assert chain.outcome(delete_rule("pump", "everyone")) == "NO_SUCH_POLICY_ENTRY"
 
 
 def test_a_policy_with_more_rules_than_a_lowered_limit_can_lose_them_one_by_one(chain: Chain):
@@ -133,7 +133,7 @@ def test_a_policy_with_more_rules_than_a_lowered_limit_can_lose_them_one_by_one(
         assert chain.outcome(put_rule("pump", subject, READ)) == "COMMITTED"
     assert chain.outcome(put_sign_off("pump", 1, ["member:maker"], RELATE)) == "COMMITTED"
     chain.limit(Limits(max_policy_rules=1))
-    assert chain.outcome(put_rule("pump", "everyone", WRITE)) == "TOO_MANY_RULES"
+    assert chain.outcome(put_rule("pump", "everyone", WRITE)) == "POLICY_TOO_LARGE"
     assert chain.outcome(delete_rule("pump", "everyone")) == "COMMITTED"
     assert chain.outcome(delete_sign_off("pump"), by=[UTILITY, MAKER]) == "COMMITTED"
 
@@ -144,7 +144,7 @@ def test_expired_rules_go_with_the_next_change_and_make_room(chain: Chain):
     chain.submit(put_rule("pump", "member:maker", READ, expires=soon))
     chain.submit(put_sign_off("pump", 1, ["member:maker"], RELATE, expires=soon))
     third = put_rule("pump", "everyone", READ)
-    assert chain.outcome(third) == "TOO_MANY_RULES"
+    assert chain.outcome(third) == "POLICY_TOO_LARGE"
     (receipt,) = chain.append(chain.sign(third), time_us=soon)
     assert receipt.committed
     assert load_policy(chain.state, PUMP).size == 1
@@ -199,7 +199,7 @@ def test_a_sign_off_is_lifted_or_changed_only_as_it_demands(chain: Chain):
     assert chain.outcome(delete_sign_off("pump")) == "SIGN_OFF_MISSING"
     assert chain.outcome(retire("pump")) == "SIGN_OFF_MISSING"
     assert chain.outcome(delete_sign_off("pump"), by=[UTILITY, MAKER]) == "COMMITTED"
-    assert chain.outcome(delete_sign_off("pump")) == "RULE_NOT_FOUND"
+    assert chain.outcome(delete_sign_off("pump")) == "NO_SUCH_POLICY_ENTRY"
     assert chain.outcome(retire("pump")) == "COMMITTED"
 
 
@@ -238,7 +238,7 @@ def test_rules_of_long_names_are_bounded_by_their_bytes():
     """Each change writes the whole policy, so a small one must not write much."""
     chain = with_roles(Chain(Limits(max_policy_rules=2)))
     long = "reported/" + "/".join(["x" * 64] * 5)
-    assert chain.outcome(put_rule("pump", "everyone", READ, path=long)) == "TOO_MANY_RULES"
+    assert chain.outcome(put_rule("pump", "everyone", READ, path=long)) == "POLICY_TOO_LARGE"
     assert chain.outcome(put_rule("pump", "everyone", READ, path=long[:200])) == "COMMITTED"
 
 
@@ -249,7 +249,7 @@ def test_lowered_limits_never_prevent_removing_a_rule_or_a_sign_off(chain: Chain
     chain.submit(*[put_rule("pump", "member:maker", READ, path=path) for path in paths])
     chain.submit(put_sign_off("pump", 1, ["member:utility"], WRITE, path=deep))
     chain.limit(Limits(max_policy_rules=1, max_path_depth=1))
-    assert chain.outcome(put_rule("pump", "everyone", READ)) == "TOO_MANY_RULES"
+    assert chain.outcome(put_rule("pump", "everyone", READ)) == "POLICY_TOO_LARGE"
     assert chain.outcome(delete_sign_off("pump", deep)) == "COMMITTED"
     for path in paths:
         assert chain.outcome(delete_rule("pump", "member:maker", path)) == "COMMITTED"
