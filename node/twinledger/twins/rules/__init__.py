@@ -6,4 +6,5 @@ table), ``expressions`` (the checked tree) and ``evaluating``.
 
 Rules are made of them. Read ``definitions`` (a checked rule), ``records`` (rules in the state),
 ``deciding`` (whether one acts) and ``planning`` (its operations). ``execution.rules`` runs them.
+Only readers need ``printing`` (a rule as text) and ``listing`` (the records that describe one).
 """
