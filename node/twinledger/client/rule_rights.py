@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import reduce
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, assert_never
 
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
@@ -81,6 +81,8 @@ def needs_of(message: RuleDefinition) -> list[Need]:
             needs.append(Need(related, Permission.COMMAND, f"{COMMANDS}/{action.name}"))
         elif action.kind is ActionKind.RAISE:
             needs.append(Need("", Permission.WRITE, f"{EVENTS}/{action.name}"))
+        elif action.kind is not ActionKind.CREATE:  # its member owns the new twin
+            assert_never(action.kind)
     return [*dict.fromkeys(needs)]
 
 

@@ -25,10 +25,12 @@ _MODEL = re.compile(r"[ -~]{0,128}")
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
 IDENTITY_PATTERN = r"[A-Za-z0-9._-]{1,64}/[A-Za-z0-9._-]{1,64}"
 _IDENTITY: Final = re.compile(IDENTITY_PATTERN)
-_RULE_VERSION = re.compile(r"[A-Za-z0-9._-]{1,64}/[a-z][a-z0-9-]{0,47}@[1-9][0-9]{0,9}")
+RULE_NAME: Final = re.compile(r"[a-z][a-z0-9-]{0,47}")
+"""A rule's name among those of its member."""
+_RULE_VERSION = re.compile(rf"{_NAME.pattern}/{RULE_NAME.pattern}@[1-9][0-9]{{0,9}}")
 SEGMENT_LENGTH_MAX = 64
-_SEGMENT = rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}"
-_PATH: Final = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
+SEGMENT: Final = re.compile(rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}")
+_PATH: Final = re.compile(rf"{SEGMENT.pattern}(?:/{SEGMENT.pattern})*")
 _RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?")
 """The part before a dot names a component of the twin's model."""
 

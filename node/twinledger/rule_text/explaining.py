@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from twinledger.ledger.errors import invariant
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.twins.rules.printing import UNITS_US, print_expression, print_path
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition
@@ -85,6 +86,7 @@ def _action(action: RuleAction) -> str:
             f"creates a twin of {legible_quote(create.model)}, owned by the rule's member, "
             f"with the relationship {create.relationship} to this twin{first}"
         )
+    invariant(action.HasField("raise_event"), "every kind of action has a sentence")
     event = action.raise_event
     value = f" with {_value(event.value)}" if event.HasField("value") else ""
     return f"raises the event {print_path(event.name)}{value}"

@@ -4,13 +4,14 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import SEGMENT
 from twinledger.ledger.values import to_wire
 from twinledger.rule_text import literals
 from twinledger.rule_text.problems import TextError, cite, left_out, suggestion
 from twinledger.rule_text.syntax import Branch
 from twinledger.twins.rules.expressions import MAX_DEPTH, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS, Style
-from twinledger.twins.rules.printing import RESERVED, SECTIONS, SEGMENT
+from twinledger.twins.rules.printing import RESERVED, SECTIONS
 from twinledger.v1.rule_pb2 import Expression
 
 _CONSTANTS: Final = {"true": True, "false": False, "null": None}

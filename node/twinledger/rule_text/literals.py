@@ -4,10 +4,10 @@ import math
 import re
 from typing import Final
 
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.rule_text.problems import TextError, cite, left_out
 from twinledger.twins.rules.printing import UNITS_US
 
-_INT_MAX: Final = 2**63 - 1
 _INTEGER: Final = re.compile(r"(?:0[xX]([0-9A-Fa-f]+)|([0-9]+))([uU]?)")
 _DOUBLE: Final = re.compile(r"[0-9.]+(?:[eE][+-]?[0-9]+)?")
 _DIGITS_MAX: Final = 20
@@ -27,7 +27,7 @@ def number(token: str, offset: int, *, negative: bool) -> int | float:
             raise left_out(offset, "unsigned integers", "write the number without u")
         digits = (match[1] or match[2]).lstrip("0")[:_DIGITS_MAX] or "0"
         integer = sign * int(digits, 16 if match[1] else 10)
-        if not -_INT_MAX - 1 <= integer <= _INT_MAX:
+        if not INT_MIN <= integer <= INT_MAX:
             raise TextError(offset, "this integer needs more than 64 bits; write it like 1e19")
         return integer
     if _DOUBLE.fullmatch(token):
@@ -44,7 +44,7 @@ def duration_us(token: str, offset: int) -> int:
         advice = "write whole numbers with d, h, m, s, ms or us, like 90s or 1d12h"
         raise TextError(offset, f"{cite(token)} is not a duration; {advice}")
     total = sum(int(count) * UNITS_US[unit] for count, unit in _DURATION_PART.findall(token))
-    if total > _INT_MAX:
+    if total > INT_MAX:
         raise TextError(offset, "this duration is too long; write a shorter one")
     return total
 

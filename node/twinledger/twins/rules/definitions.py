@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Any, Final
@@ -20,8 +19,6 @@ DEFINITION_BYTES_MAX: Final = 16_384
 ACTIONS_MAX: Final = 8
 ASSIGNMENTS_MAX: Final = 32
 """The properties that one action sets."""
-
-_NAME: Final = re.compile(r"[a-z][a-z0-9-]{0,47}")
 
 
 class RuleKind(StrEnum):
@@ -190,7 +187,7 @@ def twin_scope(twin_id: str) -> str:
 def rule_name(text: str) -> str:
     """Checks a rule's full name, member/name, or raises INVALID_RULE."""
     member, _, name = text.partition("/")
-    if not names.is_name(member) or not _NAME.fullmatch(name):
+    if not names.is_name(member) or not names.RULE_NAME.fullmatch(name):
         raise LedgerError(
             Code.INVALID_RULE, f"{excerpt(text)} is not a rule's name like acme/service"
         )
@@ -238,7 +235,7 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
     size, name = message.ByteSize(), message.name
     _check(size <= DEFINITION_BYTES_MAX, f"it has {size:,} of {DEFINITION_BYTES_MAX:,} bytes")
     _check(
-        _NAME.fullmatch(name) is not None,
+        names.RULE_NAME.fullmatch(name) is not None,
         f"its name {excerpt(name)} must be 1 to 48 of a-z 0-9 - and begin with a letter",
     )
     scope, kind = _read_scope(message), message.WhichOneof("kind")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, assert_never
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
@@ -109,7 +109,9 @@ def _operations(action: Action, twin_id: str, cause: Cause, read: Read) -> list[
         deadline_us = cause.block_time_us + action.timeout_us
         send = operation_pb2.SendCommand(deadline_us=deadline_us, **fields)
         return [Operation(send_command=send)]
-    return [Operation(raise_event=operation_pb2.RaiseEvent(**fields))]
+    if action.kind is ActionKind.RAISE:
+        return [Operation(raise_event=operation_pb2.RaiseEvent(**fields))]
+    assert_never(action.kind)
 
 
 def _change(rule_path: str, value: value_pb2.Value | None) -> operation_pb2.PropertyChange:

@@ -13,7 +13,7 @@ from typing import Final
 
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import SEGMENT_LENGTH_MAX
+from twinledger.ledger.names import RULE_NAME, SEGMENT
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition
@@ -30,10 +30,8 @@ UNITS_US: Final = {
 SECTIONS: Final = ("reported", "desired", "telemetry")
 RESERVED: Final = frozenset({*SECTIONS, "true", "false", "null", "now"})
 """Words that never name a variable or a property, unless they stand between backticks."""
-SEGMENT: Final = re.compile(rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}")
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_RULE_NAME: Final = re.compile(r"[a-z][a-z0-9-]*")
 _PLAIN_BYTES: Final = frozenset(range(0x21, 0x7F)) - frozenset(b"\"'\\`")
 _INVALID: Final = "<invalid>"
 _DEPTH_MAX: Final = 64
@@ -54,7 +52,7 @@ _PAIR: Final = 2
 def print_rule(definition: RuleDefinition) -> str:
     """Returns the lines of a rule's file, without a newline after the last."""
     name = definition.name
-    lines = [f"rule {name if _RULE_NAME.fullmatch(name) else legible_quote(name)}"]
+    lines = [f"rule {name if RULE_NAME.fullmatch(name) else legible_quote(name)}"]
     if definition.HasField("twin_id"):
         lines.append(f"for twin {legible_quote(definition.twin_id)}")
     else:
