@@ -17,6 +17,8 @@ from twinledger.twins.models.table import escaped
 from twinledger.twins.rules.printing import print_path
 from twinledger.v1.model_pb2 import Model
 
+_SUGGESTIONS_MAX: Final = 20
+"""Each goes through all names of a model, and no more problems than these are reported."""
 _KINDS: Final = {
     "boolean": "bool",
     "array": "list",
@@ -75,6 +77,7 @@ class TwinModel:
         compiled(model_id)
         self.compiled: Final = known[model_id]
         self._parts: Final = {part.path: part for part in all_parts(model_id, models)}
+        self._suggestions_left = _SUGGESTIONS_MAX
 
     def series(self) -> list[str]:
         """Returns the paths of its telemetry."""
@@ -125,7 +128,8 @@ class TwinModel:
             return name, rest
         known = [each.replace("/", ".") for each, it in self._parts.items() if it.kind in kinds]
         listed = shortened(", ".join(known), 200)
-        hint = suggestion(name.replace("/", "."), known) or (
+        self._suggestions_left -= 1
+        hint = suggestion(name.replace("/", "."), known if self._suggestions_left >= 0 else ()) or (
             f"; write one of {listed}" if known else "; the model has none"
         )
         wanted = " or ".join(kinds)

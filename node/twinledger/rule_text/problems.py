@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
+from heapq import nsmallest
+from itertools import pairwise
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -11,6 +13,7 @@ from twinledger.ledger.untrusted import legible, legible_quote, shortened
 _CONTEXT_LENGTH: Final = 48
 """The characters of a line that an excerpt has on each side of the caret."""
 _CITED_LENGTH_MAX: Final = 64
+_COMPARED_MAX: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,5 +91,9 @@ def cite(text: str) -> str:
 def suggestion(name: str, known: Iterable[str]) -> str:
     """Returns the words that propose the nearest known name, or nothing if none is near."""
     by_lower_case = {each.lower(): each for each in known}
-    near = get_close_matches(name[:_CITED_LENGTH_MAX].lower(), by_lower_case, n=1, cutoff=0.7)
+    wanted = name[:_CITED_LENGTH_MAX].lower()
+    pairs = set(pairwise(wanted))
+    # A close comparison can take milliseconds, and a model can have thousands of names.
+    alike = nsmallest(_COMPARED_MAX, by_lower_case, lambda each: len(pairs ^ set(pairwise(each))))
+    near = get_close_matches(wanted, alike, n=1, cutoff=0.7)
     return f" (did you mean {by_lower_case[near[0]]}?)" if near else ""

@@ -1,3 +1,4 @@
+import difflib
 import random
 import re
 from pathlib import Path
@@ -40,6 +41,18 @@ WHEN = "when starts > 1 at most once in 1h then "
 
 def check(body: str) -> Checked:
     return check_rule(f'rule a for model "{MACHINE}"\n{body}', models=MODELS)
+
+
+def test_many_misspelt_names_cause_few_close_comparisons(monkeypatch):
+    compared, ratio = [], difflib.SequenceMatcher.ratio
+    monkeypatch.setattr(difflib.SequenceMatcher, "ratio", lambda m: compared.append(m) or ratio(m))
+    wide = build.model(MACHINE, *[build.prop(f"bearing{n}", "boolean") for n in range(40)])
+    condition = " && ".join(f"baering{n}" for n in range(40))
+    checked = check_rule(
+        f'rule a for model "{MACHINE}" require {condition}', models={MACHINE: wide}
+    )
+    assert "did you mean bearing17?" in checked.problems[17].message
+    assert len(compared) <= 2 * 20 * 8  # difflib may ask twice
 
 
 def test_a_right_rule_is_resolved_typed_and_explained():
