@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -18,6 +18,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import RuleRights, rights_on, sampled_twins
 from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -138,12 +139,17 @@ class RuleRegistry:
         return AddedRule(version_name(name, version), checked, added, accepted, receipt)
 
     async def accept(
-        self, version: str, *, timeout_seconds: Seconds | None = None
+        self,
+        version: str,
+        *,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         It replaces any other version of that rule. The number is required, so that a version which
-        was added meanwhile is never accepted unseen.
+        was added meanwhile is never accepted unseen. If another member's rule creates twins, which
+        that member will own, one of its admins or operators must be among the `authors`.
 
         Raises:
             Rejected: UNKNOWN_RULE, RULE_WITHDRAWN or TOO_MANY_ACCEPTED among others.
@@ -151,7 +157,8 @@ class RuleRegistry:
         name, number = self._split(version)
         if not number:
             raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
-        return await self._sender.commit(operations.accept_rule(name, number), timeout_seconds)
+        operation = operations.accept_rule(name, number)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def disable(
         self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None

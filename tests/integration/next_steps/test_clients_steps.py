@@ -167,3 +167,14 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
     assert "lacks" not in output
     output = user.type("twin", "set", "boiler-1", "heat=95", "--devnet", devnet)
     assert "RULE_FIRED maintenance/hot@1 on boiler-1" in output
+
+
+def test_another_members_rule_that_creates_twins_is_accepted_with_its_signature(
+    user: User, devnet: Path
+):
+    Path("order").write_text('rule order for model "Kiln" when hot then create "Job" related by at')
+    user.type("rule", "add", "order", "--devnet", devnet, "--as", "maintenance/admin")
+    accept = ("rule", "accept", "maintenance/order", "--devnet", devnet)
+    user.fail("needs the signature of an admin or operator of maintenance", *accept)
+    output = user.type(*accept, "--also-sign", devnet / "keys" / "maintenance.admin.key")
+    assert "utility has accepted maintenance/order@1" in output

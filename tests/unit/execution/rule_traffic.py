@@ -85,7 +85,8 @@ class RuleTraffic(Hostile):
         )
         if self._random.random() < 0.3:
             operations = [*operations, self._about_twin(chain, self._one_of(TWINS))]
-        return chain.sign(*operations, by=[ADMINS[member]])
+        others = [admin for each, admin in ADMINS.items() if each != member]
+        return chain.sign(*operations, by=[ADMINS[member], *self._one_of(([], others))])
 
     def _about_twin(self, chain: Chain, twin_id: str) -> Operation:
         path, member = self._one_of("xy"), self._one_of(tuple(ADMINS))

@@ -1,5 +1,6 @@
 """`twinledger rule add|accept|disable`: the commands with which admins change rules."""
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -13,13 +14,19 @@ from twinledger.cli.rules.checking import (
 )
 from twinledger.cli.rules.reading import print_text_and_needs, scope_text
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json, print_warnings
 from twinledger.client import (
     AddedRule,
+    Identity,
     InvalidRule,
     Ledger,
     MissingRight,
@@ -100,15 +107,20 @@ async def _who_accepts(ledger: Ledger, version: str, definition: RuleDefinition)
 
 @click.command(cls=ExampledCommand, example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
+@also_sign_option
 @dry_run_option
 @json_option
 @connection_options
-def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> None:
+def accept(
+    name: str, also: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection
+) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
-    left out only while the rule has just one.
+    left out only while the rule has just one. If another member's rule creates twins, which that
+    member will own, one of its admins or operators must sign too.
     """
+    authors = authors_of(connection, also)
 
     async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[str]]:
         record = await ledger.rules.get(name)
@@ -123,7 +135,7 @@ def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> N
         if _member(connection) in record.accepted_by:
             return record, None, warnings
         operation = operations.accept_rule(record.name, record.version)
-        return record, await _submit(ledger, operation, dry_run), warnings
+        return record, await _submit(ledger, operation, dry_run, authors), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
     if as_json:
@@ -231,11 +243,13 @@ def disable(
         click.echo(f"Disabled {rule} for {whom}.")
 
 
-async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:
+async def _submit(
+    ledger: Ledger, operation: Operation, dry_run: bool, authors: Sequence[Identity] = ()
+) -> TransactionReceipt | None:
     """Submits an operation, or only raises the error that it would get."""
     if not dry_run:
-        return await ledger.submit(operation)
-    await ledger.simulate(operation)
+        return await ledger.submit(operation, authors=authors)
+    await ledger.simulate(operation, co_authors=[each.name for each in authors[1:]])
     return None
 
 

@@ -590,12 +590,20 @@ class SyncRuleRegistry:
             self._async.add(rule, accept=accept, dry_run=dry_run, timeout_seconds=timeout_seconds)
         )
 
-    def accept(self, version: str, *, timeout_seconds: Seconds | None = None) -> TransactionReceipt:
+    def accept(
+        self,
+        version: str,
+        *,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         See `RuleRegistry.accept`.
         """
-        return self._thread.run(self._async.accept(version, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.accept(version, authors=authors, timeout_seconds=timeout_seconds)
+        )
 
     def disable(
         self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None

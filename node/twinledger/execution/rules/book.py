@@ -53,9 +53,10 @@ class _Accepted:
 
     __slots__ = ("by_model", "has_models", "has_twins")
 
-    def __init__(self, state: Overlay, member: str) -> None:
-        self.has_models: Final = state.tally(records.binding_count_key(member, "model")) > 0
-        self.has_twins: Final = state.tally(records.binding_count_key(member, "twin")) > 0
+    def __init__(self, state: Overlay, member: str, *, removed: bool) -> None:
+        models, twins = (records.binding_count_key(member, sort) for sort in ("model", "twin"))
+        self.has_models: Final = not removed and state.tally(models) > 0
+        self.has_twins: Final = not removed and state.tally(twins) > 0
         self.by_model: Final[dict[str, list[str]]] = {}
 
 
@@ -77,7 +78,8 @@ class RuleBook:
         """Returns the versions that a twin's owner accepted for its model, then for it alone."""
         accepted = self._accepted.get(twin.owner)
         if accepted is None:
-            accepted = self._accepted[twin.owner] = _Accepted(state, twin.owner)
+            removed = self._agreed.member(twin.owner) is None  # nobody could disable its rules
+            accepted = self._accepted[twin.owner] = _Accepted(state, twin.owner, removed=removed)
         versions = self._none
         if accepted.has_models:
             cached = accepted.by_model.get(twin.model)
@@ -115,7 +117,7 @@ def changes_rules(events: list[Event]) -> bool:
 
 
 class Changed:
-    """An active twin that operations changed, and the versions that its owner accepted for it."""
+    """A twin that operations changed, and the versions that its owner accepted for it."""
 
     __slots__ = ("accepted", "last_operation", "twin")
 
@@ -138,7 +140,7 @@ def changed_twins(book: RuleBook, state: Overlay, events: list[Event]) -> list[C
             continue
         twin = load_twin(state, TwinId(event.subject))
         accepted = book.accepted_for(state, twin)
-        if accepted and not twin.retired:
+        if accepted:
             changed.append(Changed(twin, accepted, position))
             if by_id is not None:
                 by_id[event.subject] = changed[-1]

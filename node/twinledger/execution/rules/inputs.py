@@ -6,6 +6,7 @@ from typing import Final
 
 from twinledger.execution.rules.book import ActiveRule
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import RelationshipName
 from twinledger.ledger.state import Overlay, decode_leaf, last_of_leaf
 from twinledger.twins import tallies
 from twinledger.twins.access import Access
@@ -13,9 +14,17 @@ from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.operations.guard import rules_work
 from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import load_twin
-from twinledger.twins.records import PROPERTY_FORM, SERIES_FORM, SeriesSpan, TwinRecord, leaf_origin
+from twinledger.twins.records import (
+    PROPERTY_FORM,
+    SERIES_FORM,
+    SeriesSpan,
+    TwinRecord,
+    leaf_origin,
+    relationship_origin,
+)
 from twinledger.twins.rules.deciding import Budget, entry_at, leaf_keys, time_of_cause
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.twins.state_keys import relationship_key
 
 _LOOKUP_WORK: Final = 5
 _RECORD_BYTES_PER_WORK: Final = 8
@@ -111,6 +120,12 @@ class Inputs:
         if target_id is None or not self._may_read(f"{RELATIONSHIPS}/{name}/{target_id}"):
             detail = f"{twin.twin_id} has not exactly one {name} that the rule may read"
             raise LedgerError(Code.NO_RELATED_TWIN, detail)
+        # Else whoever may relate this one twin could aim the rule at any of its owner's.
+        raw = self._state.get(relationship_key(twin.twin_id, RelationshipName(name), target_id))
+        maker = tallies.maker_of(relationship_origin(raw or b""))
+        if maker not in (twin.owner, self._rule.member):
+            detail = f"the relationship {name} of {twin.twin_id} was made by {maker}, not its owner"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
         # Else an owner could aim another member's rule, and its rights, at any twin.
         if (
             self._rule.member != twin.owner

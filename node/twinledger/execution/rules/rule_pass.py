@@ -44,6 +44,8 @@ _POLICY_WORK: Final = 100
 """The cost of reading a largest policy."""
 _FIRING_WORK: Final = 200
 """The cost of a firing or failure, with its event and its refusal."""
+_SHARES: Final = 16
+"""The rules of another member's twin get one such share. A firing changes at most 8 twins."""
 
 _ENDS_THE_TRANSACTION: Final = frozenset({Code.RULE_TOO_COSTLY, Code.EXECUTION_FAULT})
 
@@ -105,7 +107,7 @@ class RulePass:
         self, own: OwnState, book: RuleBook, before: Overlay, context: Context, events: list[Event]
     ) -> None:
         """Takes the state before the transaction, its last context, and its events to add to."""
-        self.budget: Final = Budget(context.agreed.limits.max_block_work // 2)
+        self.budget = Budget(context.agreed.limits.max_block_work // 2)
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
         self.failed_operation = context.operation_index
@@ -119,7 +121,7 @@ class RulePass:
         """Executes the rules of the changed twins on the transaction's draft.
 
         Raises:
-            LedgerError: RULE_VIOLATED or RULE_TOO_COSTLY.
+            LedgerError: RULE_VIOLATED, RULE_TOO_COSTLY, or TWIN_RETIRED from a `derive`.
         """
         twins = []
         for each in changed:
@@ -175,11 +177,24 @@ class RulePass:
         except EvaluationError as error:
             if not error.missing:
                 self._record_failure(rule, bound, _rule_error(error))
+        # An old or forged value must not stay, because a `require` may rely on it.
+        if not self._try_to_derive(state, bound, rule, value) and value is not MISSING:
+            self._try_to_derive(state, bound, rule, MISSING)
+
+    def _try_to_derive(
+        self, state: Overlay, bound: _Bound, rule: ActiveRule, value: object
+    ) -> bool:
+        """Writes a derived property, or records the failure and returns False."""
         mark = self._mark()
         refusal = self._own.attempt(self._write_derived, state, bound, rule, value)
-        if refusal is not None:
-            self._undo(mark)
-            self._record_failure(rule, bound, refusal)
+        if refusal is None:
+            return True
+        if refusal.code is Code.TWIN_RETIRED:  # the wrong value would stay for ever
+            detail = f"{bound.twin.twin_id}, whose {rule.definition.path} is yet to be derived"
+            raise LedgerError(Code.TWIN_RETIRED, f"{detail}; retire it in a later transaction")
+        self._undo(mark)
+        self._record_failure(rule, bound, refusal)
+        return False
 
     def _write_derived(
         self, state: Overlay, bound: _Bound, rule: ActiveRule, value: object
@@ -261,13 +276,33 @@ class RulePass:
         above, first = Overlay(state), len(self._events)
         self._apply_effects(above, firing)
         for changed in changed_twins(self._book, above, self._events[first:]):
-            bound = self._bind(above, changed)
-            self._derive_all(above, bound)
-            self._require_all(above, bound, state)
+            if changed.twin.owner == firing.bound.twin.owner:
+                self._follow_effects(above, changed, state)
+            else:
+                self._follow_effects_for_other(above, changed, state)
         if firing.rule.definition.dead_time_us:
             salt = leaf_salt(firing.seed, first, b"fired")
             above.put(firing.fired_key(), records.encode_fired(firing.cause.time_us, salt))
         state.merge(above)
+
+    def _follow_effects(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
+        bound = self._bind(state, changed)
+        self._derive_all(state, bound)
+        self._require_all(state, bound, earlier)
+
+    def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
+        """Gives another member's rules a share of the work, or they could reject the cause."""
+        whole = self.budget
+        share = self.budget = Budget(whole.limit // _SHARES)
+        try:
+            refusal = self._own.attempt(self._follow_effects, state, changed, earlier)
+        finally:
+            self.budget = whole
+        whole.charge(share.used)
+        if refusal is not None and refusal.code is Code.RULE_TOO_COSTLY:
+            raise LedgerError(Code.RULE_ERROR, f"the rules of {changed.twin.twin_id} cost too much")
+        if refusal is not None:
+            raise refusal
 
     # require
 

@@ -137,8 +137,7 @@ class Judge:
 
     def _is_bound(self) -> bool:
         scope = self.definition.scope
-        in_scope = scope.startswith("twin/") or scope == model_scope(self._values.value("model"))
-        return in_scope and self._values.value("retired") is False
+        return scope.startswith("twin/") or scope == model_scope(self._values.value("model"))
 
     def _as_stored(self, sample: Write) -> Write:
         """Returns a sample that was signed as an int, which the ledger may have made a double."""

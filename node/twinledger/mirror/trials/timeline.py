@@ -16,7 +16,7 @@ from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
-TWIN_FIELDS: Final = ("model", "retired")
+TWIN_FIELDS: Final = ("model",)
 """The keys in `changes` that decide whether a rule binds a twin."""
 
 _CHARACTERS_PER_ROW: Final = 64

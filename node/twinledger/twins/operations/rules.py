@@ -8,10 +8,12 @@ from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins.change import encoded_origin
 from twinledger.twins.models import load_model
+from twinledger.twins.operations.guard import require_keeper
 from twinledger.twins.rules import records
 from twinledger.twins.rules.definitions import read_definition, rule_name
 from twinledger.twins.rules.records import Acceptance, RuleHead
@@ -73,6 +75,10 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
         raise LedgerError(Code.UNKNOWN_RULE, name)
     if operation.version <= records.load_head(state, rule).withdrawn:
         raise LedgerError(Code.RULE_WITHDRAWN, name)
+    if records.version_creates(raw):
+        # Else any member could make twins in the name of the rule's member, with any content.
+        owner = MemberName(rule.partition("/")[0])
+        require_keeper(context, owner, f"{name} creates twins for {owner}, so accepting it")
     scope = records.scope_of_version(raw)
     _end_acceptance(state, rule, member)
     accepted = records.load_binding(state, member, scope)

@@ -142,6 +142,11 @@ class Definition:
         """All paths that they read, ascending."""
         return tuple(sorted({path for node in self.expressions for path in node.paths}))
 
+    @property
+    def creates(self) -> bool:
+        """Whether an action creates a twin."""
+        return any(action.kind is ActionKind.CREATE for action in self.actions)
+
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds beside the scope."""
         return {

@@ -27,8 +27,8 @@ BINDINGS: Final[bytes] = b"accepted/"
 FIRED: Final[bytes] = b"fired/"
 
 _HEAD: Final = MapForm(latest=int, withdrawn=int)
-_VERSION: Final = MapForm(origin=dict, scope=str, tree=dict)
-"""The scope stands before the rest of the definition, so that it is read without decoding that."""
+_VERSION: Final = MapForm(creates=bool, origin=dict, scope=str, tree=dict)
+"""What an acceptance needs stands before the definition, and is read without decoding that."""
 _ACCEPTANCE: Final = MapForm(origin=dict, scope=str, version=int)
 _FIRED: Final = MapForm(salt=bytes, time_us=int)
 
@@ -66,7 +66,7 @@ class RuleVersion:
     @staticmethod
     def decode(raw: bytes) -> RuleVersion:
         """Reads the record in the state, or raises DATA_DAMAGED."""
-        origin, scope, tree = split_leaf(_VERSION, raw)
+        _, origin, scope, tree = split_leaf(_VERSION, raw)
         return RuleVersion(definition_from_canonical(scope, tree), Origin.read(origin))
 
 
@@ -129,13 +129,20 @@ def load_head(state: StateView, rule: str) -> RuleHead:
 
 def encode_version(definition: Definition, origin: bytes) -> bytes:
     """Returns the record of a version. `origin` is encoded."""
-    return _VERSION.join(origin, encode(definition.scope), encode(definition.to_canonical()))
+    creates, scope = encode(definition.creates), encode(definition.scope)
+    return _VERSION.join(creates, origin, scope, encode(definition.to_canonical()))
 
 
 def scope_of_version(raw: bytes) -> str:
     """Returns the scope in the record of a version, or raises DATA_DAMAGED."""
-    scope: str = take_out_of_leaf(_VERSION, raw, 1)[0]
+    scope: str = take_out_of_leaf(_VERSION, raw, 2)[0]
     return scope
+
+
+def version_creates(raw: bytes) -> bool:
+    """Returns whether the version in a record creates twins, or raises DATA_DAMAGED."""
+    creates: bool = take_out_of_leaf(_VERSION, raw, 0)[0]
+    return creates
 
 
 def encode_acceptance(version: int, scope: str, origin: bytes) -> bytes:

@@ -138,7 +138,8 @@ class RuleOperations(Transaction):
         need(not scope.startswith("model/dtmi:") or scope in self.state)
         need(m.version == head["latest"] + 1)
         self.put(f"rule/{rule}", head | {"latest": m.version})
-        record = {"origin": origin, "scope": scope, "tree": tree}
+        creates = any(action["kind"] == "create" for action in tree["actions"])
+        record = {"creates": creates, "origin": origin, "scope": scope, "tree": tree}
         self.put(f"rule-version/{rule}@{m.version}", record)
         return ["RULE_ADDED", f"{rule}@{m.version}", 0]
 
@@ -146,6 +147,7 @@ class RuleOperations(Transaction):
         member, version = self.administered(), f"{m.rule}@{m.version}"
         record = get(self.state, f"rule-version/{version}")
         need(record and m.version > get(self.state, f"rule/{m.rule}")["withdrawn"])
+        need(not record["creates"] or self.speaks(m.rule.split("/")[0], 1, 2))
         self.remove_acceptance(m.rule, member)
         key = f"accepted/{member}/{record['scope']}"
         others = get(self.state, key) or []

@@ -42,7 +42,7 @@ FAILED: Final = object()
 FIELDS: Final = {bool: "bool", int: "int", float: "double", str: "string", bytes: "bytes"}
 
 
-class TooCostlyError(Exception):
+class RejectedError(Exception):
     """Rejects the transaction, also from within a firing."""
 
 
@@ -131,6 +131,7 @@ class WithRules(RuleOperations):
 
     def execute(self) -> list[Event]:
         self.before, self.paid = dict(self.state), set[str]()
+        self.most_work = self.limits["max_block_work"] // 2
         self.events = super().execute()
         heads = {each: self.record_of(each)["history"] for each in self.changed(self.events)}
         try:
@@ -141,7 +142,7 @@ class WithRules(RuleOperations):
                     self.fail(rule)
             for rule in rules:
                 need(rule.tree["kind"] != "require" or self.is_true(rule, self.state))
-        except TooCostlyError as error:
+        except RejectedError as error:
             raise RefusedError from error
         return self.events
 
@@ -150,14 +151,13 @@ class WithRules(RuleOperations):
         return record
 
     def changed(self, events: list[Event]) -> list[str]:
-        ids = dict.fromkeys(event[1] for event in events if event[0] in CHANGES)
-        return [twin_id for twin_id in ids if not self.record_of(twin_id)["retired"]]
+        return list(dict.fromkeys(event[1] for event in events if event[0] in CHANGES))
 
     def pay(self, work: int) -> None:
         self.rule_work += work
-        if self.rule_work > self.limits["max_block_work"] // 2:
-            self.rule_work = self.limits["max_block_work"] // 2
-            raise TooCostlyError
+        if self.rule_work > self.most_work:
+            self.rule_work = self.most_work
+            raise RejectedError
 
     # "Reading a twin"
 
@@ -165,6 +165,8 @@ class WithRules(RuleOperations):
         twin, rules = self.record_of(twin_id), []
         scopes = (f"model/{twin['model']}", f"twin/{twin_id}")
         lists = [get(self.state, f"accepted/{twin['owner']}/{scope}") or [] for scope in scopes]
+        if twin["owner"] not in self.agreed["members"]:
+            return []
         for version in lists[0] + lists[1]:
             self.pay(10)
             name, number = version.split("@")
@@ -217,7 +219,7 @@ class WithRules(RuleOperations):
             need(evaluator.Span not in map(type, evaluator.parts(value)))
         except evaluator.ExhaustedError as error:
             self.pay(10_000)
-            raise TooCostlyError from error
+            raise RejectedError from error
         except (evaluator.FailedError, RefusedError) as error:
             value = MISSING if type(error) is evaluator.MissingError else FAILED
         self.pay(run.steps)
@@ -233,21 +235,25 @@ class WithRules(RuleOperations):
         head, rules = self.record_of(twin_id)["history"], self.in_force(twin_id)
         for rule in rules:
             if rule.tree["kind"] == "derive":
-                try:
-                    self.derive(rule, head)
-                except RefusedError:
-                    self.fail(rule)
+                self.derive(rule, head)
         return rules
 
     def derive(self, rule: Rule, head: bytes) -> None:
+        value = self.evaluate(rule.tree["expression"], Reading(self, rule, self.state))
+        if value is FAILED:
+            self.fail(rule)
+        for each in [MISSING] if value in (MISSING, FAILED) else [value, MISSING]:
+            with suppress(RefusedError):
+                return self.write_derived(rule, head, each)
+            self.fail(rule)
+        return None
+
+    def write_derived(self, rule: Rule, head: bytes, value: Any) -> None:
         def stored() -> bytes:
             raw = self.look(self.state, rule.twin_id, rule.tree["path"])
             return raw and encode(decode(raw)["value"])
 
-        value = self.evaluate(rule.tree["expression"], Reading(self, rule, self.state))
-        if value is FAILED:
-            self.fail(rule)
-        old, deletes = stored(), value in (MISSING, FAILED)
+        old, deletes = stored(), value is MISSING
         if old == (b"" if deletes else self.message(value) and encode(value)):
             return
         self.pay(200)
@@ -332,6 +338,9 @@ class WithRules(RuleOperations):
         self.pay(50)
         targets = self.below(f"relationship/{rule.twin_id}/{name}/")
         need(len(targets) == 1 and self.may_read(rule, f"relationship/{name}/{targets[0]}"))
+        origin = get(self.state, f"relationship/{rule.twin_id}/{name}/{targets[0]}")["origin"]
+        maker = origin["authors"][0].split("/")[0]
+        need(maker in (self.record_of(rule.twin_id)["owner"], rule.author.member))
         owners = rule.author.member, self.record_of(targets[0])["owner"]
         need(self.record_of(rule.twin_id)["owner"] in owners)
         return targets[0]
@@ -365,7 +374,9 @@ class WithRules(RuleOperations):
             for operation in plan.effects:
                 self.apply(rule, plan.seed, operation)
             if rule.tree["kind"] == "when":
-                self.follow_up(self.changed(self.events[position:]), state)
+                for twin_id in self.changed(self.events[position:]):
+                    own = self.record_of(twin_id)["owner"] == self.record_of(rule.twin_id)["owner"]
+                    (self.follow_up if own else self.follow_up_apart)(twin_id, state)
         except RefusedError:
             self.state, self.events = state, self.events[:position]
             return False
@@ -374,12 +385,22 @@ class WithRules(RuleOperations):
             self.put(rule.fired_key, {"salt": salt, "time_us": plan.time_us})
         return True
 
-    def follow_up(self, twin_ids: list[str], before: State) -> None:
-        """Derives for the twins that a firing changed; refuses if it broke a requirement."""
-        for twin_id in twin_ids:
-            for rule in self.derive_all(twin_id):
-                if rule.tree["kind"] == "require" and not self.is_true(rule, self.state):
-                    need(f"twin/{twin_id}" in before and not self.is_true(rule, before))
+    def follow_up(self, twin_id: str, before: State) -> None:
+        """Derives for a twin that a firing changed; refuses if it broke a requirement."""
+        for rule in self.derive_all(twin_id):
+            if rule.tree["kind"] == "require" and not self.is_true(rule, self.state):
+                need(f"twin/{twin_id}" in before and not self.is_true(rule, before))
+
+    def follow_up_apart(self, twin_id: str, before: State) -> None:
+        work, most = self.rule_work, self.most_work
+        self.rule_work, self.most_work = 0, most // 16
+        try:
+            self.follow_up(twin_id, before)
+        except RejectedError as error:
+            raise RefusedError from error
+        finally:
+            apart, self.rule_work, self.most_work = self.rule_work, work, most
+            self.pay(apart)
 
     def apply(self, rule: Rule, seed: bytes, operation: Any) -> None:
         work, kind = 50 + operation_work(operation, 1, self.limits), operation.WhichOneof("kind")
@@ -388,6 +409,8 @@ class WithRules(RuleOperations):
         raw = encode([self.id, self.operation, rule.version, self.salt, canonical(operation)])
         self.history_id = domain("effect", raw)
         self.pay(len(raw) + work)
+        if rule.tree["kind"] == "derive" and self.record_of(rule.twin_id)["retired"]:
+            raise RejectedError
         self.events.append([*getattr(self, kind)(getattr(operation, kind)), self.history_id])
 
 

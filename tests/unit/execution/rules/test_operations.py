@@ -6,12 +6,13 @@ from tests.unit.consortium.governed import join_of
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
 from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired
 from tests.unit.execution.test_every_rejection import passing
-from tests.unit.ledger.wire import admit, create, migrate, retire, set_, transfer, update
+from tests.unit.ledger.wire import admit, create, migrate, put_rule, retire, set_, transfer, update
 from tests.unit.twins.models.build import model, prop
 from twinledger.client.operations import accept_rule, add_rule, disable_rule, register_model
 from twinledger.consortium.governance.changes import AdmitMember, RemoveMember
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Permission
 from twinledger.twins.operations.rules import ACCEPTED_MAX
 
 POSITIVE = definition("require x > 0")
@@ -110,9 +111,20 @@ def test_a_rule_for_a_model_that_is_not_registered_is_refused(chain: Chain):
     assert chain.outcome(add_rule(rule)) == "MODEL_NOT_FOUND"
 
 
-def test_no_rule_runs_for_a_twin_that_the_transaction_retires(chain: Chain):
+def test_no_rule_acts_on_a_twin_that_the_transaction_retires(chain: Chain):
     adopt(chain, "when x < 0 then raise low")
-    assert fired(chain.submit(NEGATIVE_X, retire("pump"))) == []
+    assert fired(chain.submit(NEGATIVE_X, retire("pump"))) == ["utility/rule@1 pump TWIN_RETIRED"]
+
+
+def test_a_removed_members_twins_are_bound_by_no_rule(chain: Chain):
+    plant = signer("plant/admin")
+    passing(chain, AdmitMember(join_of("plant", 5000)))
+    shared = put_rule("left", "member:utility", Permission.WRITE)
+    chain.submit(create("left", model=MODEL), shared, by=[plant])
+    adopt(chain, "require false", owner=plant)
+    assert chain.outcome(update("left", set_("x", 1))) == "RULE_VIOLATED"
+    passing(chain, RemoveMember(MemberName("plant")))
+    assert chain.outcome(update("left", set_("x", 1))) == "COMMITTED"
 
 
 def test_the_rules_of_a_removed_member_do_nothing(chain: Chain):

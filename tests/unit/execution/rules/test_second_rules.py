@@ -278,7 +278,8 @@ def test_both_follow_a_twin_through_transfer_withdrawal_and_migration():
     moved = migrate("a", PUMP, properties=["reported/x"], value_bytes=9)
     assert len(fired(chain.submit(moved))) == 2
     assert not fired(chain.submit(update("a", set_("x", 1.5))))
-    assert not fired(chain.submit(update("a", set_("x", 9)), retire("a")))
+    assert chain.outcome(update("a", set_("x", 9)), retire("a")) == "TWIN_RETIRED"
+    assert not fired(chain.submit(update("a", set_("x", 1.25)), retire("a")))
     chain.submit(create("c"), relate("b", "feeds", "c"))
     rights = put_rule("b", "member:utility", Permission.READ)
     three, zero = update("b", set_("x", 3)), update("b", set_("x", 0))
@@ -367,7 +368,7 @@ def test_both_refuse_only_the_firings_that_break_a_requirement_which_held():
     assert [each.failed for each in result.firings] == [False, False]
 
 
-def test_both_delete_a_derived_property_after_an_error_and_keep_it_after_a_refusal():
+def test_both_delete_a_derived_property_after_an_error_or_a_refusal():
     chain = prepared("derive y = x + x", "derive z = [[[[[[[[x]]]]]]]]")
     values: tuple[Any, ...] = (2.0, 2, [1], True, True, 3)
     chain.append(*[chain.sign(update("a", set_("x", value))) for value in values])
