@@ -44,8 +44,13 @@ def check(body: str) -> Checked:
 
 
 def test_many_misspelt_names_cause_few_close_comparisons(monkeypatch):
-    compared, ratio = [], difflib.SequenceMatcher.ratio
-    monkeypatch.setattr(difflib.SequenceMatcher, "ratio", lambda m: compared.append(m) or ratio(m))
+    def counted(matcher: difflib.SequenceMatcher[str]) -> float:
+        compared.append(matcher)
+        return ratio(matcher)
+
+    compared: list[object] = []
+    ratio = difflib.SequenceMatcher.ratio
+    monkeypatch.setattr(difflib.SequenceMatcher, "ratio", counted)
     wide = build.model(MACHINE, *[build.prop(f"bearing{n}", "boolean") for n in range(40)])
     condition = " && ".join(f"baering{n}" for n in range(40))
     checked = check_rule(
