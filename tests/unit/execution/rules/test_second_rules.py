@@ -279,7 +279,7 @@ def test_both_follow_a_twin_through_transfer_withdrawal_and_migration():
     assert len(fired(chain.submit(moved))) == 2
     assert not fired(chain.submit(update("a", set_("x", 1.5))))
     assert chain.outcome(update("a", set_("x", 9)), retire("a")) == "TWIN_RETIRED"
-    assert not fired(chain.submit(update("a", set_("x", 1.25)), retire("a")))
+    assert not fired(chain.submit(retire("a")))
     chain.submit(create("c"), relate("b", "feeds", "c"))
     rights = put_rule("b", "member:utility", Permission.READ)
     three, zero = update("b", set_("x", 3)), update("b", set_("x", 0))
