@@ -173,7 +173,7 @@ def test_both_agree_on_each_rule_alone(seed: int):
     run_rules([RULES[seed % len(RULES)]], seed, 12)
 
 
-@pytest.mark.parametrize("seed", seeds(1, 60))
+@pytest.mark.parametrize("seed", seeds(0, 60))
 def test_both_agree_on_rules_that_meet(seed: int):
     assert run_rules(random.Random(seed).sample(RULES[:2] + RULES[3:], 6), seed, 8)["COMMITTED"]
 
