@@ -9,7 +9,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.prepare import Prepared
-from twinledger.execution.results import Consumed, Fault, Update
+from twinledger.execution.results import AuthorWork, Consumed, Fault, Update
 from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules
 from twinledger.execution.rules.rule_pass import RulePass
 from twinledger.execution.transaction import Transaction
@@ -37,6 +37,7 @@ class BlockJudge:
         updates: The updates of twins, in the order they happened.
         refusals: The reasons why transactions had no effect, and why rules failed.
         faults: The refusals with EXECUTION_FAULT.
+        work: The work of each first author.
     """
 
     def __init__(
@@ -48,6 +49,7 @@ class BlockJudge:
         self.updates: list[Update] = []
         self.refusals: list[Refusal] = []
         self.faults: list[Fault] = []
+        self.work: dict[str, AuthorWork] = {}
         self._state = state
         self._height = height
         self._time_us = time_us
@@ -105,7 +107,7 @@ class BlockJudge:
         draft = Overlay(self.draft)
         events: list[Event] = []
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events)
-        rules = self._end_rule_pass()
+        rules = self._end_rule_pass(transaction, authors[0])
         if error is not None:
             self.note_fault(transaction.id, error)
             failed = len(events) if rules is None else rules.failed_operation
@@ -122,10 +124,15 @@ class BlockJudge:
         self.refusals.extend(rules.refusals)
         return encode_receipt(transaction.id, Outcome.COMMITTED, events, rules.effects)
 
-    def _end_rule_pass(self) -> RulePass | None:
+    def _end_rule_pass(self, transaction: Transaction, author: IdentityRecord) -> RulePass | None:
         """Returns the transaction's pass over the rules, if it had one, and counts its work."""
         rules, self._rule_pass = self._rule_pass, None
+        work = self.work.get(author.identity)
+        if work is None:
+            work = self.work[author.identity] = AuthorWork(author)
+        work.own += transaction.work
         if rules is not None:
+            work.rules += rules.budget.used
             self._work += rules.budget.used
         return rules
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from twinledger.consensus import Entry, EntryKind
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.execution.work import count_within_size
 from twinledger.ledger.block import EMPTY, BlockBody
 from twinledger.ledger.errors import LedgerError
@@ -87,6 +88,17 @@ class Update(NamedTuple):
     effect_id: bytes = b""
 
 
+class AuthorWork:
+    """The work of the transactions that one first author has in a block, and of their rules."""
+
+    __slots__ = ("author", "own", "rules")
+
+    def __init__(self, author: IdentityRecord, own: int = 0, rules: int = 0) -> None:
+        self.author = author
+        self.own = own
+        self.rules = rules
+
+
 class Fault(NamedTuple):
     """Content of a block that this program did not foresee, for the node's log.
 
@@ -149,6 +161,7 @@ class Execution:
             executed, and may be included in a later block.
         refusals: The reasons why transactions had no effect, in order. No hash covers them.
         faults: The refusals with EXECUTION_FAULT; each is a bug in this program.
+        work: The work of the transactions that used up their ids, for planning later blocks.
     """
 
     header: BlockHeader
@@ -164,6 +177,7 @@ class Execution:
     tallies: Mapping[bytes, int] = field(default_factory=dict)
     left_over: tuple[bytes, ...] = ()
     faults: tuple[Fault, ...] = field(default=(), compare=False)
+    work: tuple[AuthorWork, ...] = field(default=(), compare=False)
 
     def as_parent(self) -> Parent:
         """Returns this block as the parent of the next."""

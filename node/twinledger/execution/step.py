@@ -166,6 +166,7 @@ def _seal(
         left_over=left_over,
         refusals=tuple(judge.refusals),
         faults=tuple(judge.faults),
+        work=tuple(judge.work.values()),
     )
 
 

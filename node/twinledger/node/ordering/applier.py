@@ -75,7 +75,9 @@ class Applier:
         self.before_store(execution)
         self.chain.apply(execution, self.certified_height())
         self.parent = execution.as_parent()
-        work = sum(each.transaction.work for each in prepared if each.transaction is not None)
+        executed = prepared[: len(execution.transactions) - len(execution.left_over)]
+        work = sum(each.transaction.work for each in executed if each.transaction is not None)
+        work += sum(each.rules for each in execution.work)
         self.pace.executed(work, time.thread_time() - began_s)
         return execution
 

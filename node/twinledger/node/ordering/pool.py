@@ -10,6 +10,9 @@ is largest. An author with many transactions must leave room for others, and aut
 be ordered. Authors with a transaction that the leader refused wait in a separate queue, so that
 they do not delay the others.
 
+The work of rules is known only after execution. It is charged to its author's turns then, and
+forecast for the size of later blocks.
+
 A caller reserves room for its transactions as soon as they are read, on its own account, because
 their authors are not known yet. So an overloaded node refuses without parsing, and what waits for
 its signature check is bounded and shared like what waits for a block.
@@ -25,6 +28,7 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.rule_costs import RuleCosts, Totals
 from twinledger.node.ordering.turns import Account, Turns
 
 RETRY_AFTER_FULL_US: Final = 200_000
@@ -60,6 +64,8 @@ class Pending(NamedTuple):
     """The last leader that refused it, and the error code."""
     number: int = 0
     """Its sequence number in the order of arrival."""
+    executed_before: Totals = Totals()
+    """Its party's executed work when it arrived."""
 
 
 @dataclass(slots=True)
@@ -71,6 +77,7 @@ class Pool:
     total_bytes: int = 0
     total_work: int = 0
     now_s: Callable[[], float] = time.monotonic
+    _rule_costs: RuleCosts = field(default_factory=RuleCosts)
     _pending: dict[TransactionId, Pending] = field(default_factory=dict)
     _ids: dict[bytes, TransactionId] = field(default_factory=dict)
     """The ids of the pending transactions, by their bytes."""
@@ -110,8 +117,17 @@ class Pool:
 
     @property
     def oldest(self) -> Pending | None:
-        """The transaction that has waited longest; None if the pool is empty."""
-        return next(iter(self._pending.values()), None)
+        """The transaction that has waited longest; None if the pool is empty.
+
+        Its `backlog_s` includes the rules that its own party has caused since, which it may have
+        had to wait for. At most a full pool was ahead of it, so more does not excuse a leader.
+        """
+        oldest = next(iter(self._pending.values()), None)
+        if oldest is None:
+            return None
+        party, before = oldest.account.party, oldest.executed_before
+        work = self._rule_costs.rule_work_since(party, before, WORK_MAX)
+        return oldest._replace(backlog_s=oldest.backlog_s + _ORDERED_S * work / WORK_MAX)
 
     def reserve(self, account: Account, raws: Iterable[bytes]) -> list[int]:
         """Reserves room for as many leading transactions as fit, and returns their parts.
@@ -177,10 +193,14 @@ class Pool:
             self._leave_line(account)
         self._latest_parts[account] = part
         now_s, backlog_s = self.now_s(), _ORDERED_S * self._used.get((), 0) / _WHOLE
-        number = next(self._numbers)
-        pending = Pending(
-            transaction_id, raw, expires_at_us, work, account, part, now_s, backlog_s, None, number
+        arrival = (
+            now_s,
+            backlog_s,
+            None,
+            next(self._numbers),
+            self._rule_costs.totals(account.party),
         )
+        pending = Pending(transaction_id, raw, expires_at_us, work, account, part, *arrival)
         self._pending[transaction_id] = pending
         self._ids[raw] = transaction_id
         self._count(pending, 1)
@@ -224,12 +244,29 @@ class Pool:
         while self._unhanded:
             pending = self._pending[self._unhanded.next()]
             size += len(pending.raw)
-            work += pending.work
+            work += self.expected_work(pending)
             if taken and (len(taken) >= max_transactions or size > max_bytes or work > max_work):
                 break
             self._unhanded.take(pending.account, pending.id, pending.part)
             taken.append(pending)
         return taken
+
+    def expected_work(self, pending: Pending) -> int:
+        """Returns a transaction's work, with the forecast for its rules."""
+        return self._rule_costs.expected(pending.account.party, pending.work)
+
+    def executed(self, work: Iterable[tuple[Account, int, int]]) -> None:
+        """Takes note of a block: for each author its account, its own work and its rules' work.
+
+        Call it after `left_over`: only those who wait can be charged.
+        """
+        by_party = defaultdict[Hashable, Totals](Totals)
+        for account, own, rules in work:
+            self._unhanded.charge(account, _WHOLE * rules // WORK_MAX)
+            earlier = by_party[account.party]
+            by_party[account.party] = Totals(earlier.own + own, earlier.rules + rules)
+        for party, totals in by_party.items():
+            self._rule_costs.executed(party, *totals)
 
     def requeue(
         self, transaction_ids: Iterable[TransactionId], leadership: tuple[int, str] | None

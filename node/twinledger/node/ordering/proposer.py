@@ -75,6 +75,8 @@ class _Proposed(NamedTuple):
     leadership: tuple[int, str] | None
     height: int
     work: int
+    expected_work: int
+    """Its work with the forecast for its rules."""
     proposed_s: float
 
 
@@ -165,7 +167,8 @@ class Proposer:
                 self.pool.requeue((p.id for p in pending), self.pool.leadership)
                 break
             work, height = sum(p.work for p in pending), self.replica.core.last_index
-            self._in_flight.append(_Proposed(self.pool.leadership, height, work, self.pool.now_s()))
+            expected, now_s = sum(map(self.pool.expected_work, pending)), self.pool.now_s()
+            self._in_flight.append(_Proposed(self.pool.leadership, height, work, expected, now_s))
             proposed = True
         if not self.pool.waiting:
             self.burst.passed_on()
@@ -179,10 +182,11 @@ class Proposer:
             for block in self._in_flight
             if block.height > executed and block.leadership == leadership
         ]
+        work = sum(block.expected_work for block in self._in_flight)
         return (
             executed >= self.replica.first_index_led
             and self.replica.core.last_index - executed < self.max_blocks_in_flight
-            and sum(block.work for block in self._in_flight) < _FULL_BLOCKS * self.pace.work
+            and work < _FULL_BLOCKS * self.pace.work
         )
 
     def _has_gathered(self) -> bool:

@@ -265,6 +265,7 @@ class Submission:
         async for refusal, *_ in in_pieces(refusals.values()):
             self._refuse_copy(execution.transactions[refusal.index], refusal, header.height)
         self.pool.left_over(execution.left_over)
+        self.pool.executed((_account(each.author), each.own, each.rules) for each in execution.work)
 
     def _refuse_copy(self, raw: bytes, refusal: Refusal, height: int) -> None:
         """Handles a transaction that did not count in a block: gives up if ours has the same bytes.
@@ -364,7 +365,7 @@ class Submission:
         An identity has separate room per forwarding node. Otherwise filling one node would keep the
         leader from accepting what the others forward, and they would blame the leader.
         """
-        account = Account((author.member, author.role is Role.ADMIN), author.identity, follower)
+        account = _account(author, follower)
         caller, part = reserved
         self.pool.add(
             transaction.id,
@@ -405,6 +406,11 @@ def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
                 reasons = refusals.get(index, ())
                 outcomes[location] = Settled.of(height, index, time_us, receipts[index], reasons)
     return [outcomes[location] for location in locations]
+
+
+def _account(author: IdentityRecord, follower: NodeId | None = None) -> Account:
+    """Returns an author's account. A member's admins are a party of their own."""
+    return Account((author.member, author.role is Role.ADMIN), author.identity, follower)
 
 
 def _ids(prepared: Sequence[Prepared]) -> list[TransactionId]:

@@ -89,6 +89,13 @@ class Turns(Generic[Item]):
         party.waiting[account.member].credit -= cost
         self.remove(account, item)
 
+    def charge(self, account: Account, cost: int) -> None:
+        """Charges a cost that became known after its item was taken, to those who still wait."""
+        if (party := self._parties.get(account.party)) is not None:
+            party.credit -= cost
+            if (member := party.waiting.get(account.member)) is not None:
+                member.credit -= cost
+
     def remove(self, account: Account, item: Item) -> None:
         """Removes an item, if it is queued."""
         party = self._parties.get(account.party)

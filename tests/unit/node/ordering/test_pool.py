@@ -306,3 +306,38 @@ def test_reserving_does_not_pass_a_node_that_is_in_line():
     with pytest.raises(LedgerError):
         add(pool, 1, OTHER._replace(through="other-node"), work=WORK_MAX // 2)
     assert not pool.reserve(DEVICE, [bytes(10)])
+
+
+def test_blocks_are_filled_by_the_work_that_a_partys_rules_had_and_grow_again_without_it():
+    pool = pool_of(240)
+    pool.executed([(OTHER, 20, 980)])
+    assert len(taken(pool, work=4_000)) == 4
+    for _ in range(30):
+        pool.executed([(DEVICE, 20, 0)])
+    assert len(taken(pool, work=4_000)) == 200
+
+
+@pytest.mark.parametrize("honest", [OTHER, ELSEWHERE])
+def test_an_author_whose_rules_used_up_a_block_waits_for_the_others(honest: Account):
+    pool = pool_of(100)
+    block = pool.take(100, 1 << 20, WORK_MAX)
+    pool.left_over([each.raw for each in block[2:]])
+    pool.executed([(DEVICE, 40, 400_000)])
+    for number in range(1_000, 1_020):
+        add(pool, number, honest)
+    assert taken(pool, 21, work=1 << 40) == [*range(1_000, 1_020), 2]
+
+
+def test_a_leader_is_given_time_for_the_rules_of_the_waiting_party_up_to_a_full_pool():
+    def backlog_s() -> float:
+        assert pool.oldest is not None
+        return pool.oldest.backlog_s
+
+    pool = pool_of(0)
+    pool.executed([(DEVICE, 20, WORK_MAX)])
+    add(pool, 0)
+    pool.executed([(ELSEWHERE, 20, WORK_MAX)])
+    assert backlog_s() == 0
+    for _ in range(3):
+        pool.executed([(OTHER, WORK_MAX, 2 * WORK_MAX)])
+        assert backlog_s() == 40

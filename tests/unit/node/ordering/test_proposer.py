@@ -12,6 +12,7 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering import proposer
+from twinledger.node.ordering.turns import Account
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
@@ -400,3 +401,19 @@ async def test_refused_transactions_of_several_calls_keep_their_order() -> None:
         leader.now_s += 1
         await go_on()
         assert leader.batches[4:] == [[b"0", b"1", b"2", b"3"]]
+
+
+def test_nobody_waits_for_several_small_transactions_with_the_most_expensive_rules():
+    def story(node: Led) -> None:
+        now_s = leading(node)
+        node.pool.executed([(Account("maker", "device"), 20, 200_000)])
+        for each in [node.add(b"dear %d" % number) for number in range(3)]:
+            node.proposer.wake()
+            now_s[0] += 1
+            node.proposer.wake()
+            assert node.core.last_index == node.feed.height + 1
+            last = node.replica._persists[-1].entries[-1]
+            assert len(BlockBody.decode(last.payload).transactions) == 1
+            node.execute(node.core.last_index, each)
+
+    run_story(story)
