@@ -12,13 +12,12 @@ from typing import Final, NamedTuple, assert_never
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.roles import Role
+from twinledger.ledger.names import MemberName
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permission
 from twinledger.twins.policy import NO_POLICY, Policy
+from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import ActionKind, read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
@@ -123,7 +122,7 @@ async def rights_on(
     timeout_seconds: float | None,
 ) -> RuleRights:
     """Compares the needs of a rule's version with the policies of some twins that it would bind."""
-    caller = IdentityRecord(IdentityName(version_name), b"", Role.OPERATOR)
+    caller = acting_identity(version_name)
     needs = needs_of(definition)
     wanted = dict.fromkeys(
         (target, need.path, need.permission)

@@ -5,18 +5,16 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.compiled import offer_interpreter_lock
-from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
-from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import CAUSES
+from twinledger.twins.rules.deciding import CAUSES, acting_identity
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
 _BYTES_PER_WORK: Final = 8
@@ -41,7 +39,7 @@ class ActiveRule:
     def __init__(self, name: str, definition: Definition, size: int) -> None:
         self.name: Final = name
         self.member: Final[MemberName] = names.member_of(IdentityName(name))
-        self.author: Final = IdentityRecord(IdentityName(name), b"", Role.OPERATOR)
+        self.author: Final = acting_identity(name)
         self.definition: Final = definition
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK

@@ -31,7 +31,13 @@ from twinledger.twins.operations.registry import read_operation, work_of_operati
 from twinledger.twins.policy import NO_POLICY, load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import Budget, dead_time_is_over, holds, is_true
+from twinledger.twins.rules.deciding import (
+    Budget,
+    dead_time_is_over,
+    holds,
+    is_true,
+    transaction_budget,
+)
 from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.planning import Cause, charge_for_value, plan_actions, plan_derive
@@ -107,7 +113,7 @@ class RulePass:
         self, own: OwnState, book: RuleBook, before: Overlay, context: Context, events: list[Event]
     ) -> None:
         """Takes the state before the transaction, its last context, and its events to add to."""
-        self.budget = Budget(context.agreed.limits.max_block_work // 2)
+        self.budget = transaction_budget(context.agreed.limits)
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
         self.failed_operation = context.operation_index

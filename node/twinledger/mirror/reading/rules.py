@@ -388,7 +388,7 @@ def _explain(
 
 def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
     """Returns whether the author of an update is a rule of the kind `when`."""
-    return "@" in author and definition_of(author).kind is RuleKind.WHEN
+    return names.is_rule_version(author) and definition_of(author).kind is RuleKind.WHEN
 
 
 def _inputs(

@@ -22,7 +22,6 @@ from twinledger.twins import numbers
 from twinledger.twins.models import CompiledModel
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.rules import deciding, planning
-from twinledger.twins.rules.deciding import Budget
 from twinledger.twins.rules.definitions import Definition, RuleKind, model_scope
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
@@ -108,7 +107,7 @@ class Judge:
             self.counts.undecided += 1
             return None
         self.counts.replayed += 1
-        budget = Budget(self.limits.max_block_work // 2)
+        budget = deciding.transaction_budget(self.limits)
         written = {write.key: self._after[write.key].time_us for write in writes}
         paths, before, after = self.definition.expression.paths, self._before, self._after
         self.time_us = time_of_change(paths, before.value, after.value, written, block_time_us)

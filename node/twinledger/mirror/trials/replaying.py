@@ -12,12 +12,10 @@ from typing import Any, Final
 
 from sqlalchemy import Row, select
 
-from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
+from twinledger.ledger.names import is_rule_version
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
@@ -35,7 +33,7 @@ from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.models.records import find_model
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.deciding import CAUSES
+from twinledger.twins.rules.deciding import CAUSES, acting_identity
 from twinledger.twins.rules.definitions import Definition, read_definition
 from twinledger.twins.rules.printing import print_rule
 from twinledger.v1.operation_pb2 import Operation
@@ -188,7 +186,7 @@ class _Replay:
         )
         first = next(acted, len(transaction))
         causes = [update for update in transaction[:first] if update.row.kind in CAUSES]
-        if not causes or "@" in causes[0].row.authors:
+        if not causes or is_rule_version(causes[0].row.authors):
             first = 0
         elif not self._judge_cause(judge, transaction[:first]):
             return False
@@ -239,12 +237,8 @@ class _Replay:
 
     def _rule_reads(self, twin: TwinRecord) -> bool:
         """Returns whether the rule could read its inputs now, if the reader's member added it."""
-        name = IdentityName(f"{self._view.reader.member}/{self._definition.name}@1")
-        author, access = (
-            IdentityRecord(name, b"", Role.OPERATOR),
-            self._view.visibility.access(twin),
-        )
-        paths = self._definition.paths
+        author = acting_identity(f"{self._view.reader.member}/{self._definition.name}@1")
+        access, paths = self._view.visibility.access(twin), self._definition.paths
         return all(access.decide(author, Permission.READ, path).allowed for path in paths)
 
     def remarks(self) -> Iterator[str]:

@@ -8,9 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias
 
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import IdentityName
 from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.roles import Role
 from twinledger.twins.rules.evaluating import (
     MAX_STEPS,
     MISSING,
@@ -67,6 +71,16 @@ class Budget:
             raise LedgerError(Code.RULE_TOO_COSTLY, detail) from None
         finally:
             self.charge(min(meter.used, MAX_STEPS))
+
+
+def transaction_budget(limits: Limits) -> Budget:
+    """Returns the budget of all rules after one transaction."""
+    return Budget(limits.max_block_work // 2)
+
+
+def acting_identity(version: str) -> IdentityRecord:
+    """Returns the operator as which a rule's version reads and writes. It has no key."""
+    return IdentityRecord(IdentityName(version), b"", Role.OPERATOR)
 
 
 def leaf_keys(path: str) -> list[str]:

@@ -1,0 +1,18 @@
+"""Rules run only after the events in `CAUSES`, so a new kind could get past every `require`."""
+
+from twinledger.ledger.receipt import EventKind
+from twinledger.twins.rules.deciding import CAUSES
+
+NO_CAUSES = {
+    *("RELATED", "UNRELATED", "TWIN_RETIRED", "TWIN_TRANSFERRED", "POLICY_CHANGED"),
+    *("COMMAND_SENT", "COMMAND_ANSWERED", "EVENT_RAISED", "MODEL_REGISTERED"),
+    *("RULE_FIRED", "RULE_FAILED", "RULE_ADDED", "RULE_ACCEPTED", "RULE_DISABLED"),
+    *("IDENTITY_ADMITTED", "IDENTITY_REVOKED", "KEY_ROTATED", "PROPOSED", "VOTED"),
+    *("PROPOSAL_PASSED", "PROPOSAL_REJECTED", "PROPOSAL_WITHDRAWN"),
+    *("NODE_UPDATED", "NODE_REPLACED", "WITNESS_DISQUALIFIED"),
+}
+"""The kinds whose operations change no property and no series."""
+
+
+def test_somebody_has_decided_for_each_kind_of_event_whether_rules_run_after_it():
+    assert {kind.value for kind in EventKind if kind not in CAUSES} == NO_CAUSES
