@@ -1,15 +1,9 @@
-"""The expressions whose steps take longest. As a program it prints the time of one step of each.
+"""The expressions whose steps take longest. ``scripts/bench rules`` fills a block with each.
 
 Each repeats one kind of work until the steps of an evaluation are used up.
 """
 
-import sys
-import time
-from contextlib import suppress
-
-from twinledger.compiled import FORM
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.twins.rules.evaluating import MISSING, Meter, OutOfSteps, evaluate
 from twinledger.twins.rules.expressions import Node, node_from_canonical
 
 Flat = list[CanonicalValue]
@@ -82,24 +76,3 @@ _WORK: dict[str, Flat] = {
     "duration of a text": _converted("duration", "1.000001d1.000001h1.000001m1.000000001ms"),
 }
 EXPRESSIONS: dict[str, Node] = {name: _repeated(work) for name, work in _WORK.items()}
-
-
-def _read_property(path: str) -> object:
-    return PROPERTIES.get(path, MISSING)
-
-
-def step_ns(node: Node) -> int:
-    """Returns the processor time of one step, in the fastest of some evaluations."""
-    times = []
-    for _ in range(15):
-        meter, start = Meter(), time.thread_time_ns()
-        with suppress(OutOfSteps):
-            evaluate(node, _read_property, 1_800_000_000_000_001, meter)
-        times.append((time.thread_time_ns() - start) // meter.used)
-    return min(times)
-
-
-if __name__ == "__main__":
-    sys.stdout.write(f"{FORM}\n")
-    for each, expression in EXPRESSIONS.items():
-        sys.stdout.write(f"{each:24}{step_ns(expression):6} ns a step\n")

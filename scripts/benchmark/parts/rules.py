@@ -2,67 +2,99 @@
 
     scripts/bench rules
 
-The price is measured as that of a model is. A slowest block has more updates of one twin than its
-work allows, so it ends at the limit: `max_block_work`, and half as much for the last one's rules.
+For the price, one block is executed with and without a rule, in turns. A slowest block has more
+updates than its work allows, so it ends at the limit: `max_block_work`, and at most half as much
+for the last one's rules.
 """
 
 import tempfile
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
+from functools import cache
+from itertools import product
 from pathlib import Path
+from statistics import median
 from typing import Any, Final
 
 import click
 
 from scripts.benchmark.chain import Chain
 from scripts.benchmark.hostile.expressions import EXPRESSIONS, PROPERTIES
-from scripts.benchmark.parts.updates import NextBlock, append, update_us
+from scripts.benchmark.parts.updates import NextBlock, append
 from twinledger.client import operations as op
 from twinledger.compiled import FORM
+from twinledger.execution.results import Execution
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.rule_text import parse_rule
+from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
 from twinledger.twins.rules.printing import print_expression
+from twinledger.v1.rule_pb2 import RuleDefinition
 
 GOAL_US: Final = 5
 BLOCK_LIMIT_US: Final = DEFAULT_LIMITS.max_block_work * 3 // 2
 _TWINS: Final = 50
-_UPDATES: Final = 1_000
-_QUIET: Final = {
-    "`when flow < 0`": "when flow < 0 then raise low",
-    "`require flow >= 0`": "require flow >= 0",
-    "`when flow > 90 && flow > limit`": "when flow > 90 && flow > limit then raise high",
-}
+UPDATES: Final = 1_000
+_RULE_BYTES_PER_BLOCK: Final = 40_000
+_OPERATIONS_PER_BLOCK: Final = 100
+_QUIET: Final = (
+    "when flow < 0 then raise low",
+    "require flow >= 0",
+    "when flow > limit then raise high",
+)
 
 
 @dataclass(frozen=True, slots=True)
-class _Case:
-    """The rules of one twin, as text after the scope, and its properties beside `x`."""
+class Case:
+    """A block of updates that rules make slow, and what each update must do to count.
+
+    Attributes:
+        rules: The rules of a twin, as text after the scope.
+        properties: The twin's properties beside `x`, which the updates count up.
+        twins: The twins that take turns. Each has rules of its own, which must be decoded.
+        fired: The firings of two updates of a twin together; a `when` acts on every other one.
+        failed: The failures of those two.
+        out_of_steps: Whether each update is rejected, after all the steps of an evaluation.
+    """
 
     rules: Sequence[str]
     properties: Mapping[str, Any] = field(default_factory=dict)
+    twins: int = 1
+    fired: int = 0
+    failed: int = 0
+    out_of_steps: bool = False
 
 
 def _listed(pattern: str, count: int) -> str:
     return ", ".join(pattern.format(number) for number in range(count))
 
 
-def _cases() -> Iterator[tuple[str, _Case]]:
-    acting = "when x % 2 == 1 then "
-    yield "widest rules", _Case([f"require true || [{_listed('[]', 990)}] == 1"] * 16)
-    yield "most paths", _Case([f"require true || [{_listed('a{}', 700)}] == 1"] * 16)
-    yield "smallest rules", _Case(["require true"] * 16)
-    yield "densest value", _Case(["require has(reported.v)"] * 16, {"v": [{}] * 30_000})
-    yield "copies of a value", _Case([acting + "set w = v"] * 2, {"v": [None] * 2_000})
-    yield "events", _Case([acting + "raise a " * 8] * 16)
-    yield "properties", _Case([acting + f"set {_listed('a{} = x', 32)} " * 8] * 2)
-    yield "new twins", _Case([acting + 'create "Order" related by concerns ' * 8] * 4)
-    yield "derived properties", _Case([f"derive a{number} = x" for number in range(16)])
-    yield "failures", _Case(["derive a = x / 0"] * 16)
-    for name, node in EXPRESSIONS.items():
-        values = {p.partition("/")[2]: PROPERTIES[p] for p in node.paths if p in PROPERTIES}
-        yield f"steps: {name}", _Case([f"require {print_expression(node.to_message())}"], values)
+def _out_of_steps(node: Node) -> Case:
+    values = {p.partition("/")[2]: PROPERTIES[p] for p in node.paths if p in PROPERTIES}
+    return Case([f"require {print_expression(node.to_message())}"], values, out_of_steps=True)
+
+
+_ACTING: Final = "when x % 2 == 1 then "
+_DEEPEST: Final = "abs(" * (MAX_DEPTH - 3) + "x" + ")" * (MAX_DEPTH - 3) + " >= 0"
+CASES: Final = {
+    "widest": Case([f"require size([{_listed('[]', MAX_NODES - 4)}]) > 0"] * 16, twins=4),
+    "deepest": Case([f"require {' && '.join([_DEEPEST] * 31)}"] * 16, twins=4),
+    "most paths": Case(
+        [f"require {' || '.join(f'a{n}' for n in range(800))} || true"] * 16, twins=4
+    ),
+    "smallest": Case(["require true"] * 16),
+    "smallest, all different": Case(["require true"] * 16, twins=400),
+    "densest value": Case(["require has(reported.v)"] * 16, {"v": [{}] * 10_000}),
+    "copies of a value": Case([_ACTING + "set w = v"] * 2, {"v": [None] * 2_000}, fired=2),
+    "events": Case([_ACTING + "raise a " * 8] * 16, fired=16),
+    "properties": Case([_ACTING + f"set {_listed('a{} = x', 32)} " * 8] * 2, fired=2),
+    "new twins": Case([_ACTING + 'create "Order" related by concerns ' * 8] * 4, fired=4),
+    "derived properties": Case([f"derive a{number} = x" for number in range(16)], fired=32),
+    "failures": Case(["derive a = x / 0"] * 16, failed=32),
+    **{f"steps: {name}": _out_of_steps(node) for name, node in EXPRESSIONS.items()},
+}
 
 
 @contextmanager
@@ -74,49 +106,108 @@ def _new_chain() -> Iterator[Chain]:
         yield chain
 
 
-def _adopt(chain: Chain, label: str, bodies: Sequence[str]) -> None:
-    for number, body in enumerate(bodies):
-        rule = parse_rule(f'rule {label}-{number} for model "{label}" {body}')
-        append(chain, [op.add_rule(rule, 1), op.accept_rule(f"utility/{rule.name}", 1)])
+def _populate(chain: Chain, models: Mapping[str, str], values: Mapping[str, Any]) -> None:
+    append(chain, [op.create_twin(twin, model=model, set=values) for twin, model in models.items()])
 
 
-def _print_price() -> None:
-    with _new_chain() as chain:
-        for group, bodies in enumerate([[], *[[body] for body in _QUIET.values()]]):
-            label, values = f"g{group}", {"flow": 0.0, "limit": 95.0}
-            ids = [f"{group}-{number}" for number in range(_TWINS)]
-            append(chain, [op.create_twin(each, model=label, set=values) for each in ids])
-            _adopt(chain, label, bodies)
-        plain, *ruled = update_us(chain, range(len(_QUIET) + 1), _TWINS)
+def _adopt(chain: Chain, labels: Sequence[str], bodies: Sequence[str]) -> None:
+    """Adds and accepts these rules for each label, in blocks that their work fits."""
+    operations, size = [], 0
+    for label, (number, body) in product(labels, enumerate(bodies)):
+        rule = RuleDefinition(name=f"{label}-{number}", model=label)
+        rule.MergeFrom(_parsed(body))
+        operations += [op.add_rule(rule, 1), op.accept_rule(f"utility/{rule.name}", 1)]
+        size += rule.ByteSize()
+        if size > _RULE_BYTES_PER_BLOCK or len(operations) >= _OPERATIONS_PER_BLOCK:
+            append(chain, operations)
+            operations, size = [], 0
+    append(chain, operations)
+
+
+@cache
+def _parsed(body: str) -> RuleDefinition:
+    """Returns a rule without its name and scope."""
+    rule = parse_rule(f'rule any for model "any" {body}')
+    rule.ClearField("name")
+    rule.ClearField("model")
+    return rule
+
+
+def _print_price(rounds: int) -> None:
+    """Gives each rule a chain with the same twins: other ids cost more or less in the tree."""
+    ids = [f"pump-{number}" for number in range(_TWINS)]
+    updates = [op.update_twin(twin, set={"flow": n / 2}) for n, twin in enumerate(ids)]
+    with ExitStack() as chains:
+        blocks = []
+        for bodies in [[], *[[body] for body in _QUIET]]:
+            chain = chains.enter_context(_new_chain())
+            _populate(chain, dict.fromkeys(ids, "pump"), {"flow": 0.0, "limit": 95.0})
+            _adopt(chain, ["pump"], bodies)
+            blocks.append(NextBlock(chain, updates))
+        times = [[_quiet_update_us(block) for block in blocks] for _ in range(rounds)]
     click.echo(f"\nThe price of a rule that does not act, {FORM} (goal: under {GOAL_US} us)\n")
-    click.echo("| rule | us an update | us more |\n|---|--:|--:|")
-    click.echo(f"| none | {plain:.1f} | |")
-    for name, each in zip(_QUIET, ruled, strict=True):
-        click.echo(f"| {name} | {each:.1f} | {each - plain:.1f} |")
+    click.echo("| rule | us an update, least | us more | median | us more |\n|---|--:|--:|--:|--:|")
+    plain, *ruled = zip(*times, strict=True)
+    click.echo(f"| none | {min(plain):.1f} | | {median(plain):.1f} | |")
+    for body, each in zip(_QUIET, ruled, strict=True):
+        more = median(own - other for own, other in zip(each, plain, strict=True))
+        click.echo(
+            f"| `{body.partition(' then')[0]}` | {min(each):.1f} | {min(each) - min(plain):.1f} "
+            f"| {median(each):.1f} | {more:.1f} |"
+        )
 
 
-def _print_slowest_blocks() -> None:
-    click.echo(f"\nThe slowest blocks (their limit says {BLOCK_LIMIT_US // 1000} ms)\n")
-    click.echo("| rules | transactions executed | rejected | ms | of the limit |")
-    click.echo("|---|--:|--:|--:|--:|")
+def _quiet_update_us(block: NextBlock) -> float:
+    seconds, done = block.execute()
+    if done.refusals or len(done.updates) != _TWINS:
+        raise click.ClickException(f"a quiet rule acted or refused: {done.refusals[:1]}")
+    return seconds / _TWINS * 1e6
+
+
+def _slowest_block(case: Case) -> tuple[float, Execution]:
+    """Returns the least time of a case's block, and its result."""
     with _new_chain() as chain:
-        for number, (name, case) in enumerate(_cases()):
-            twin = f"c{number}"
-            append(chain, [op.create_twin(twin, model=twin, set={"x": 0, **case.properties})])
-            _adopt(chain, twin, case.rules)
-            updates = [op.update_twin(twin, set={"x": x + 1}) for x in range(_UPDATES)]
-            block = NextBlock(chain, updates)
-            seconds, done = min((block.execute() for _ in range(2)), key=lambda run: run[0])
-            executed = [each for each in map(Receipt.decode, done.receipts) if each.consumed]
-            rejected = sum(not each.committed for each in executed)
-            click.echo(
-                f"| {name} | {len(executed)} | {rejected} | {seconds * 1000:.0f} "
-                f"| {seconds * 1e6 / BLOCK_LIMIT_US:.0%} |"
-            )
+        ids = [f"c{number}" for number in range(case.twins)]
+        _populate(chain, {twin: twin for twin in ids}, {"x": 0, **case.properties})
+        _adopt(chain, ids, case.rules)
+        updates = [
+            op.update_twin(ids[number % case.twins], set={"x": number // case.twins + 1})
+            for number in range(UPDATES)
+        ]
+        block = NextBlock(chain, updates)
+        return min((block.execute() for _ in range(3)), key=lambda run: run[0])
+
+
+def _require_its_work(case: Case, done: Execution) -> None:
+    """Raises unless the block used up its work, and its updates did what the case is about."""
+    if not done.left_over:
+        raise click.ClickException("the block did not reach its limit")
+    receipts = [each for each in map(Receipt.decode, done.receipts) if each.consumed]
+    if case.out_of_steps:
+        as_expected = sum("steps" in each.detail for each in done.refusals) == len(receipts)
+    else:
+        kinds = Counter(event.kind for each in receipts[:2] for event in each.events)
+        firings = kinds[EventKind.RULE_FIRED], kinds[EventKind.RULE_FAILED]
+        as_expected = firings == (case.fired, case.failed) and all(r.committed for r in receipts)
+    if not as_expected:
+        raise click.ClickException(f"the updates did something else: {done.refusals[:1]}")
+
+
+def _print_slowest_blocks(names: Sequence[str]) -> None:
+    click.echo(f"\nThe slowest blocks (their limit says {BLOCK_LIMIT_US // 1000} ms)\n")
+    click.echo("| rules | updates executed | ms | of the limit |\n|---|--:|--:|--:|")
+    for name in names:
+        seconds, done = _slowest_block(CASES[name])
+        _require_its_work(CASES[name], done)
+        share = seconds * 1e6 / BLOCK_LIMIT_US
+        click.echo(f"| {name} | {len(done.consumed)} | {seconds * 1000:.0f} | {share:.0%} |")
 
 
 @click.command()
-def main() -> None:
+@click.option("--rounds", type=click.IntRange(0), default=1_000, help="Blocks for each price.")
+@click.option("--only", type=click.Choice(list(CASES)), metavar="CASE", multiple=True)
+def main(rounds: int, only: tuple[str, ...]) -> None:
     """Prints what a quiet rule adds to an update, and the time of the slowest blocks with rules."""
-    _print_price()
-    _print_slowest_blocks()
+    if rounds:
+        _print_price(rounds)
+    _print_slowest_blocks(only or list(CASES))

@@ -11,9 +11,8 @@ from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import step
+from twinledger.execution.step import limits_of, step
 from twinledger.ledger.block import encode_body
-from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.receipt import Receipt
 from twinledger.v1.operation_pb2 import Operation
 
@@ -47,7 +46,8 @@ class NextBlock:
         self._parent = Parent.of(self._store.header(chain.height))
         self._block = Block.decode(1, EntryKind.BLOCK, _body(chain, operations))
         transactions = self._block.body.transactions
-        self._prepared = [prepare(raw, DEFAULT_LIMITS, self._chain_id) for raw in transactions]
+        limits = limits_of(self._store.parent_state)  # under others, `step` would prepare again
+        self._prepared = [prepare(raw, limits, self._chain_id) for raw in transactions]
 
     def execute(self) -> tuple[float, Execution]:
         """Returns the thread's seconds for it, and the result."""
@@ -56,18 +56,18 @@ class NextBlock:
         return time.thread_time() - started, done
 
 
-def update_us(chain: Chain, groups: Iterable[int], twins: int = TWINS) -> Sequence[float]:
+def update_us(chain: Chain, groups: Iterable[int]) -> Sequence[float]:
     """Returns the least time of an update of `flow`, for each group of twins, taking turns."""
     blocks = [
         NextBlock(
-            chain, [op.update_twin(f"{group}-{n}", set={"flow": n / 2}) for n in range(twins)]
+            chain, [op.update_twin(f"{group}-{n}", set={"flow": n / 2}) for n in range(TWINS)]
         )
         for group in groups
     ]
     least_s = [float("inf")] * len(blocks)
-    for _ in range(_ROUNDS * TWINS // twins):
+    for _ in range(_ROUNDS):
         for number, block in enumerate(blocks):
             seconds, done = block.execute()
             least_s[number] = min(least_s[number], seconds)
             _require_committed(done)
-    return [seconds / twins * 1e6 for seconds in least_s]
+    return [seconds / TWINS * 1e6 for seconds in least_s]

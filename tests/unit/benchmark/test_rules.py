@@ -1,0 +1,52 @@
+"""The benchmark of rules runs, and its cases are what they claim. No test here judges a figure."""
+
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from scripts.benchmark.__main__ import main
+from scripts.benchmark.parts import rules
+from twinledger.rule_text import parse_rule
+from twinledger.twins.rules.definitions import read_definition
+from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
+
+
+def run(*arguments: str):
+    return CliRunner().invoke(main, ["rules", *arguments], catch_exceptions=False)
+
+
+def expression_of(case: str) -> Node:
+    text = f'rule any for model "any" {rules.CASES[case].rules[0]}'
+    return read_definition(parse_rule(text)).expression
+
+
+def depth(node: Node) -> int:
+    return 1 + max(map(depth, node.arguments), default=0)
+
+
+def test_it_prints_the_prices_and_a_slowest_block(monkeypatch):
+    monkeypatch.setattr(rules, "UPDATES", 100)
+    outcome = run("--rounds=1", "--only=failures")
+    assert outcome.exit_code == 0, outcome.output
+    assert "| `when flow < 0` |" in outcome.output
+    assert "| failures |" in outcome.output
+
+
+def test_a_case_that_does_not_do_its_work_is_no_result(monkeypatch):
+    monkeypatch.setattr(rules, "UPDATES", 1)
+    assert "did not reach its limit" in run("--rounds=0", "--only=failures").output
+    monkeypatch.setattr(rules, "UPDATES", 100)
+    monkeypatch.setitem(rules.CASES, "failures", replace(rules.CASES["failures"], failed=0))
+    assert "did something else" in run("--rounds=0", "--only=failures").output
+
+
+def test_the_widest_and_the_deepest_rule_are_at_the_limits():
+    assert len(expression_of("widest").to_canonical()) // 2 == MAX_NODES
+    assert depth(expression_of("deepest")) == MAX_DEPTH
+
+
+@pytest.mark.full
+def test_every_case_does_its_work():
+    outcome = run("--rounds=0")
+    assert outcome.exit_code == 0, outcome.output
