@@ -95,7 +95,10 @@ class Consortium:
 
     def member(self, name: MemberName) -> Member | None:
         """Returns the member of this name, if there is one."""
-        return next((member for member in self.members if member.name == name), None)
+        for member in self.members:
+            if member.name == name:
+                return member
+        return None
 
     def with_member(self, changed: Member) -> Consortium:
         """Returns the consortium with one member's record replaced."""

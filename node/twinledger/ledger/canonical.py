@@ -458,10 +458,25 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
+        return raw[self._start_of_last(raw) :]
+
+    def decode_last(self, raw: bytes) -> object:
+        """Returns such a map's last value, without decoding the others.
+
+        Raises:
+            LedgerError: MALFORMED.
+        """
+        reader = _Reader(raw)
+        reader.offset = self._start_of_last(raw)
+        value: object = reader.value(1)
+        reader.finish()
+        return value
+
+    def _start_of_last(self, raw: bytes) -> int:
         offset = 0
         for prefix in self._prefixes:
             start = _end_of_value(raw, offset) if offset else 0
             offset = start + len(prefix)
             if raw[start:offset] != prefix:
                 raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
-        return raw[offset:]
+        return offset

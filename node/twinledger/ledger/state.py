@@ -167,5 +167,13 @@ def last_of_leaf(form: MapForm, raw: bytes) -> bytes:
         raise _damaged(error) from None
 
 
+def decode_last_of_leaf(form: MapForm, raw: bytes) -> object:
+    """Returns the last value of such a map, or raises DATA_DAMAGED."""
+    try:
+        return form.decode_last(raw)
+    except LedgerError as error:
+        raise _damaged(error) from None
+
+
 def _damaged(error: LedgerError) -> LedgerError:
     return LedgerError(Code.DATA_DAMAGED, f"in the state, {error.detail}")

@@ -170,7 +170,11 @@ def policy_key(twin_id: TwinId) -> bytes:
 
 def load_policy(state: StateView, twin_id: TwinId) -> Policy:
     """Returns a twin's policy, or the empty one if it has none."""
-    raw = state.get(policy_key(twin_id))
+    return policy_of_leaf(state.get(policy_key(twin_id)))
+
+
+def policy_of_leaf(raw: bytes | None) -> Policy:
+    """Returns the policy in a leaf, or the empty one if there is no leaf."""
     return NO_POLICY if raw is None else Policy.decode(raw)
 
 

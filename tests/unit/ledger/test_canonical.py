@@ -218,6 +218,17 @@ def test_a_form_finds_its_last_value_behind_any_other(first: Any, last: Any):
             form.last(raw[:end])
 
 
+@given(values, values)
+def test_a_form_decodes_its_last_value_alone(first: Any, last: Any):
+    form = MapForm(a=object, b=object)
+    raw = form.encode(first, last)
+    decoded: Any = form.decode_last(raw)
+    assert encode(decoded) == encode(last)
+    for damaged in (raw[:-1], raw + b"\x00"):
+        with refused(Code.MALFORMED):
+            form.decode_last(damaged)
+
+
 def test_a_form_knows_how_many_values_it_has():
     with pytest.raises(ValueError, match="size"):
         FORM.encode(None, True, 1)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final
+from functools import lru_cache
+from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -14,38 +16,49 @@ from twinledger.ledger.state import Overlay
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import CAUSES, acting_identity
+from twinledger.twins.rules.deciding import CAUSES, acting_identity, transaction_budget
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
 _BYTES_PER_WORK: Final = 8
 _NODE_WORK: Final = 5
 _RULE_CHANGES: Final = frozenset({EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED})
+_CACHED_VERSIONS: Final = 256
+_CACHED_BYTES_MAX: Final = 2_048
+"""The size of the largest record that stays decoded between blocks."""
 
 
+@final
 class ActiveRule:
     """A version of a rule that is in force.
 
     Attributes:
         name: Its name, such as ``acme/service@2``.
         member: The member that added it.
-        author: The operator of that member as which it reads and writes.
         definition: Its content.
         work: The cost of reading it from the state.
         paid_by: The index of the last transaction that paid for that. Each pays once.
     """
 
-    __slots__ = ("author", "definition", "member", "name", "paid_by", "work")
+    __slots__ = ("_author", "definition", "member", "name", "paid_by", "work")
 
     def __init__(self, name: str, definition: Definition, size: int) -> None:
         self.name: Final = name
         self.member: Final[MemberName] = names.member_of(IdentityName(name))
-        self.author: Final = acting_identity(name)
+        self._author: IdentityRecord | None = None
         self.definition: Final = definition
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
         self.paid_by = -1
 
+    @property
+    def author(self) -> IdentityRecord:
+        """The operator of its member as which it reads and writes. Most blocks never need it."""
+        if self._author is None:
+            self._author = acting_identity(self.name)
+        return self._author
 
+
+@final
 class _Accepted:
     """The acceptances of one member, as far as they were needed."""
 
@@ -58,15 +71,20 @@ class _Accepted:
         self.by_model: Final[dict[str, list[str]]] = {}
 
 
+@final
 class RuleBook:
     """A cache of the rules in a block's state. It changes no outcome, and no charge of work.
 
     It is out of date after events for which `changes_rules` is true.
+
+    Attributes:
+        work_max: The work that rules may cause after one transaction.
     """
 
-    __slots__ = ("_accepted", "_agreed", "_none", "_rules")
+    __slots__ = ("_accepted", "_agreed", "_none", "_rules", "work_max")
 
     def __init__(self, agreed: Consortium) -> None:
+        self.work_max: Final[int] = transaction_budget(agreed.limits).limit
         self._agreed: Final = agreed
         self._accepted: Final[dict[str, _Accepted]] = {}
         self._rules: Final[dict[str, ActiveRule | None]] = {}
@@ -106,7 +124,15 @@ class RuleBook:
         raw = state.get(records.version_key(name))
         if raw is None:
             raise LedgerError(Code.DATA_DAMAGED, f"the accepted rule {name} is not in the state")
-        return ActiveRule(name, records.RuleVersion.decode(raw).definition, len(raw))
+        return ActiveRule(name, decode_version(raw).definition, len(raw))
+
+
+_decode_cached: Final = lru_cache(_CACHED_VERSIONS)(records.RuleVersion.decode)
+
+
+def decode_version(raw: bytes) -> records.RuleVersion:
+    """Returns a decoded version. The cache's key is the whole record, so it is never stale."""
+    return _decode_cached(raw) if len(raw) <= _CACHED_BYTES_MAX else records.RuleVersion.decode(raw)
 
 
 def changes_rules(events: list[Event]) -> bool:
@@ -114,6 +140,7 @@ def changes_rules(events: list[Event]) -> bool:
     return any(event.kind in _RULE_CHANGES for event in events)
 
 
+@final
 class Changed:
     """A twin that operations changed, and the versions that its owner accepted for it."""
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, final
 
 from twinledger.execution.rules.book import ActiveRule
+from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import RelationshipName
-from twinledger.ledger.state import Overlay, decode_leaf, last_of_leaf
+from twinledger.ledger.state import Overlay, decode_last_of_leaf, last_of_leaf
 from twinledger.twins import tallies
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
@@ -35,27 +36,33 @@ _UNREAD: Final = object()
 _FORBIDDEN: Final = object()
 
 
+@final
 class Leaf:
-    """A property or series: its key in its twin's tree, and its record."""
+    """A property or series: its key in its twin's tree, its record, and that record's form."""
 
-    __slots__ = ("key", "raw")
+    __slots__ = ("form", "key", "raw")
 
-    def __init__(self, key: str, raw: bytes) -> None:
+    def __init__(self, key: str, raw: bytes, form: MapForm) -> None:
         self.key: Final = key
         self.raw: Final = raw
+        self.form: Final = form
+
+    def value(self) -> object:
+        """Returns the property's value, or the series' latest sample."""
+        return decode_last_of_leaf(self.form, self.raw)
 
     def encoded_value(self) -> bytes:
-        """Returns the property's value, or the series' latest sample."""
-        form = SERIES_FORM if self.key.startswith(_SERIES) else PROPERTY_FORM
-        return last_of_leaf(form, self.raw)
+        """Returns that value as it is stored."""
+        return last_of_leaf(self.form, self.raw)
 
     def time_us(self) -> int:
         """Returns the time of the latest sample; of a property, when it was observed or written."""
-        if self.key.startswith(_SERIES):
+        if self.form is SERIES_FORM:
             return SeriesSpan.decode(self.raw).latest_us
         return leaf_origin(self.raw).effective_time_us
 
 
+@final
 class Inputs:
     """One twin in one state, as one rule may read it. The state must not change meanwhile."""
 
@@ -90,7 +97,7 @@ class Inputs:
         leaf = self._leaf_holding(path)
         if leaf is None:
             return MISSING
-        return entry_at(decode_leaf(leaf.encoded_value()), leaf.key, path)
+        return entry_at(leaf.value(), leaf.key, path)
 
     def records(self, paths: tuple[str, ...]) -> list[bytes]:
         """Returns the record that holds each path; empty if there is none that it may read."""
@@ -137,8 +144,9 @@ class Inputs:
 
     def leaf(self, key: str) -> Leaf | None:
         """Returns the property or series with exactly this key, whoever may read it."""
-        twin_id = self._twin.twin_id
+        twin_id, form = self._twin.twin_id, PROPERTY_FORM
         if key.startswith(_SERIES):
+            form = SERIES_FORM
             raw = self._state.get(f"telemetry/{twin_id}/{key[len(_SERIES) :]}".encode())
         else:
             raw = self._state.get(f"property/{twin_id}/{key}".encode())
@@ -146,7 +154,7 @@ class Inputs:
             self._budget.charge(_LOOKUP_WORK)
             return None
         self._budget.charge(_LOOKUP_WORK + len(raw) // _RECORD_BYTES_PER_WORK)
-        return Leaf(key, raw)
+        return Leaf(key, raw, form)
 
     def _readable_leaf(self, path: str) -> Leaf | None:
         if self._may_read(path):

@@ -13,7 +13,7 @@ Whatever takes time is charged to one `Budget`, so the pass is bounded as a whol
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
@@ -28,16 +28,10 @@ from twinledger.ledger.state import Overlay
 from twinledger.twins.access import Access
 from twinledger.twins.effects import Effect
 from twinledger.twins.operations.registry import read_operation, work_of_operations
-from twinledger.twins.policy import NO_POLICY, load_policy
+from twinledger.twins.policy import NO_POLICY, policy_key, policy_of_leaf
 from twinledger.twins.reading import find_twin
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import (
-    Budget,
-    dead_time_is_over,
-    holds,
-    is_true,
-    transaction_budget,
-)
+from twinledger.twins.rules.deciding import Budget, dead_time_is_over, holds, is_true
 from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.planning import Cause, charge_for_value, plan_actions, plan_derive
@@ -52,10 +46,13 @@ _FIRING_WORK: Final = 200
 """The cost of a firing or failure, with its event and its refusal."""
 _SHARES: Final = 16
 """The rules of another member's twin get one such share. A firing changes at most 8 twins."""
+_BRIEF_WORK: Final = 500
+"""A pass with less work ends too soon to keep another thread waiting."""
 
 _ENDS_THE_TRANSACTION: Final = frozenset({Code.RULE_TOO_COSTLY, Code.EXECUTION_FAULT})
 
 
+@final
 class _Bound:
     """A changed twin with the rules in force for it. No effect changes its owner or policy."""
 
@@ -68,6 +65,7 @@ class _Bound:
         self.access: Final = access
 
 
+@final
 class _Firing:
     """A rule that is to act on a twin.
 
@@ -99,6 +97,7 @@ class _Firing:
         return records.fired_key(self.cause.twin_id, records.split_version_name(self.rule.name)[0])
 
 
+@final
 class RulePass:
     """The rules after one transaction.
 
@@ -113,7 +112,7 @@ class RulePass:
         self, own: OwnState, book: RuleBook, before: Overlay, context: Context, events: list[Event]
     ) -> None:
         """Takes the state before the transaction, its last context, and its events to add to."""
-        self.budget = transaction_budget(context.agreed.limits)
+        self.budget = Budget(book.work_max)
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
         self.failed_operation = context.operation_index
@@ -159,13 +158,14 @@ class RulePass:
                     self.budget.charge(rule.work)
                 rules.append(rule)
         twin = changed.twin
-        policy = load_policy(state, twin.twin_id)
+        policy = policy_of_leaf(state.get(policy_key(twin.twin_id)))
         if policy is not NO_POLICY:
             self.budget.charge(_POLICY_WORK)
         return _Bound(changed, rules, Access(twin.owner, policy, self._context.time_us))
 
     def _inputs(self, state: Overlay, bound: _Bound, rule: ActiveRule) -> Inputs:
-        offer_interpreter_lock()
+        if self.budget.used > _BRIEF_WORK:
+            offer_interpreter_lock()
         return Inputs(state, bound.twin, bound.access, rule, self.budget)
 
     # derive

@@ -6,7 +6,7 @@ Execution and ``twinledger rule try`` both decide with these functions.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, final
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.canonical import CanonicalValue
@@ -39,6 +39,7 @@ Read: TypeAlias = Callable[[str], object]
 """Returns the value at a path of a twin, or `MISSING`."""
 
 
+@final
 class Budget:
     """The work that rules may cause after one transaction, in the unit of ``execution.work``."""
 

@@ -33,7 +33,7 @@ _ACCEPTANCE: Final = MapForm(origin=dict, scope=str, version=int)
 _FIRED: Final = MapForm(salt=bytes, time_us=int)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(init=False, slots=True)
 class RuleHead:
     """A rule's own record.
 
@@ -42,8 +42,12 @@ class RuleHead:
         withdrawn: The versions up to this one were disabled everywhere; 0 if none was.
     """
 
-    latest: int
-    withdrawn: int
+    latest: Final[int]
+    withdrawn: Final[int]
+
+    def __init__(self, latest: int, withdrawn: int) -> None:
+        self.latest = latest
+        self.withdrawn = withdrawn
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
