@@ -438,7 +438,7 @@ class MapForm:
         return values
 
     def take_out(self, raw: bytes, position: int) -> tuple[Any, bytes]:
-        """Returns the value at a position other than the first, and the map without that entry.
+        """Returns the value at a position, and the map without that entry.
 
         The entries after that position are not decoded.
 
@@ -448,7 +448,7 @@ class MapForm:
         reader = _Reader(raw)
         for earlier in range(position):
             reader.field(self._prefixes[earlier], self._kinds[earlier])
-        start = reader.offset
+        start = max(reader.offset, _HEADER_BYTES)  # the first prefix includes the header
         value = reader.field(self._prefixes[position], self._kinds[position])
         return value, self._shorter_header + raw[_HEADER_BYTES:start] + raw[reader.offset :]
 

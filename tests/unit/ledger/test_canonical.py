@@ -10,7 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.unit.ledger.refusals import refused
-from twinledger.ledger.canonical import MAX_DEPTH, MapForm, Timestamp, decode, encode
+from twinledger.ledger.canonical import (
+    MAX_DEPTH,
+    CanonicalValue,
+    MapForm,
+    Timestamp,
+    decode,
+    encode,
+)
 from twinledger.ledger.errors import Code, LedgerError
 
 ints = st.integers(-(2**63), 2**63 - 1)
@@ -251,3 +258,12 @@ def test_numbers_that_mean_something_to_compiled_code_are_ordinary(number: int):
     cases = {b"\3" + whole: number, b"\4" + double: float(number), b"\7" + whole: Timestamp(number)}
     for raw, value in cases.items():
         assert (encode(value), typed(decode(raw))) == (raw, typed(value))
+
+
+@pytest.mark.parametrize("key", ["a", "b", "c"])
+def test_any_entry_can_be_taken_out_of_a_map(key: str):
+    """Compiled, taking out the first once raised a SystemError."""
+    whole: dict[str, CanonicalValue] = {"a": True, "b": 7, "c": "text"}
+    rest = {name: value for name, value in whole.items() if name != key}
+    form = MapForm(a=bool, b=int, c=str)
+    assert form.take_out(encode(whole), form.keys.index(key)) == (whole[key], encode(rest))

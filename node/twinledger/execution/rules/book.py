@@ -65,7 +65,8 @@ class _Accepted:
     __slots__ = ("by_model", "has_models", "has_twins")
 
     def __init__(self, state: Overlay, member: str, *, removed: bool) -> None:
-        models, twins = (records.binding_count_key(member, sort) for sort in ("model", "twin"))
+        models = records.binding_count_key(member, "model")
+        twins = records.binding_count_key(member, "twin")
         self.has_models: Final = not removed and state.tally(models) > 0
         self.has_twins: Final = not removed and state.tally(twins) > 0
         self.by_model: Final[dict[str, list[str]]] = {}
