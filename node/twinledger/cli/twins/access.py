@@ -68,7 +68,7 @@ def access() -> None:
 @json_option
 @connection_options
 def list_rules(twin_id: str, as_json: bool, connection: Connection) -> None:
-    """Shows a twin's rules and sign-offs, as far as you may see them."""
+    """Shows a twin's access rules and sign-offs, as far as you may see them."""
     policy = connection.run(lambda ledger: ledger.access.policy(twin_id))
     if as_json:
         print_json(policy)
@@ -181,7 +181,7 @@ def revoke(
 )
 @_changes_policy
 def drop(effect: str, **arguments: Any) -> Operation:
-    """Removes one of a twin's rules: a grant, or with --effect revoke a revocation."""
+    """Removes an access rule: a grant, or with --effect revoke a revocation."""
     return operations.delete_rule(effect=Effect[effect.upper()], **arguments)
 
 

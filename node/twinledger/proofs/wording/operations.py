@@ -216,13 +216,13 @@ def _optional_value(message: Any, field: str) -> CanonicalValue:
 def _put_rule(message: operation_pb2.PutAccessRule) -> Actions:
     rule = message.rule
     right = f"the right to {_permissions(rule)} {_part(message.twin_id, rule.path)}"
-    caveat = "other rules and the rights of admins and auditors may override it"
-    return [(Verb.ADD, f"a rule that {_effect(rule)} {right}{_expiry(rule)} ({caveat})")]
+    caveat = "other access rules and the rights of admins and auditors may override it"
+    return [(Verb.ADD, f"an access rule that {_effect(rule)} {right}{_expiry(rule)} ({caveat})")]
 
 
 def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:
     part = _part(message.twin_id, message.path)
-    return [(Verb.REMOVE, f"the rule that {_effect(message)} rights to {part}")]
+    return [(Verb.REMOVE, f"the access rule that {_effect(message)} rights to {part}")]
 
 
 def _put_sign_off(message: operation_pb2.PutSignOff) -> Actions:
