@@ -83,7 +83,7 @@ class Inputs:
         return Inputs(state, self._twin, self._access, self._rule, self._budget)
 
     def read(self, path: str) -> object:
-        """Returns the value at a path, or `MISSING`; raises EvaluationError if it is forbidden."""
+        """Returns the value at a path, or `MISSING`; EvaluationError if forbidden or in parts."""
         value = self._values.get(path, _UNREAD)
         if value is _UNREAD:
             value = self._values[path] = self._load_value(path)
@@ -96,6 +96,9 @@ class Inputs:
             return _FORBIDDEN
         leaf = self._leaf_holding(path)
         if leaf is None:
+            # Else a writer could hide a map from a rule by writing each entry at its own path.
+            if self._state.tally(f"property/{self._twin.twin_id}/{path}".encode()):
+                raise EvaluationError(f"{path} is stored in parts; a rule must read each by itself")
             return MISSING
         return entry_at(leaf.value(), leaf.key, path)
 

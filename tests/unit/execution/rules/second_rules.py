@@ -120,6 +120,8 @@ class Reading(dict[str, Any]):
     def __missing__(self, path: str) -> Any:
         need(self.transaction.may_read(self.rule, path))
         raw, keys = self.transaction.readable_leaf(self.rule, self.state, path)
+        below = f"property/{self.rule.twin_id}/{path}/"
+        need(raw or not any(key.startswith(below) for key in self.state))
         value = decode(raw)["value"] if raw else MISSING
         for key in keys:
             value = value.get(key, MISSING) if type(value) is dict else MISSING

@@ -68,3 +68,11 @@ def test_costly_rules_on_another_members_twin_refuse_a_firing_but_not_its_cause(
     costly = "require items.all(a, items.all(b, a == b))"
     adopt(chain, costly, "veto", 'twin "theirs"', by=MAKER, owner=MAKER)
     assert fired(chain.submit(LOW)) == ["utility/rule@1 pump RULE_ERROR"]
+
+
+def test_a_map_that_is_written_in_parts_does_not_pass_for_missing(chain: Chain):
+    parts = update("pump", set_("motor/speed", 99))
+    adopt(chain, "require !has(reported.motor) || motor.speed < 10")
+    assert chain.outcome(parts) == "RULE_VIOLATED"
+    adopt(chain, "when motor.exists(key, motor[key] > 10) then raise fast", version=2)
+    assert fired(chain.submit(parts)) == ["utility/rule@2 pump RULE_ERROR"]
