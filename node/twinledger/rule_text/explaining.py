@@ -57,6 +57,11 @@ def _clause(message: Expression) -> str:
         return f"{left} {_COMPARISONS[message.call]} {right}"
     if message.call == "has":
         return f"{_value(message.arguments[0])} exists"
+    if message.call == "!":
+        negated = message.arguments[0]
+        if negated.call == "has":
+            return f"{_value(negated.arguments[0])} is absent"
+        return f"{_value(negated)} is false"
     return f"{_value(message)} is true"
 
 

@@ -257,6 +257,10 @@ def _result_kinds(function: Function, kinds: Sequence[str]) -> set[str]:
 
 def _mismatch(function: Function, arguments: Sequence[Type]) -> str:
     kinds = [each.kind for each in arguments]
+    if function.name in ("<", "<=", ">", ">=") and kinds[0] == "bool":
+        return (
+            f"{function.name} cannot compare a bool with that; write a range like 20 < x && x < 40"
+        )
     near = [each for each in function.signatures if each.parameters[:1] == (kinds[0],)]
     taken = ", ".join(f"({', '.join(each.parameters)})" for each in near or function.signatures)
     name = _SIGNS.get(function.name, function.name)

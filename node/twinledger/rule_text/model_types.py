@@ -128,6 +128,8 @@ class TwinModel:
             return name, rest
         known = [each.replace("/", ".") for each, it in self._parts.items() if it.kind in kinds]
         listed = shortened(", ".join(known), 200)
+        if part is None and "telemetry" in kinds:  # a value is expected, as in `state == off`
+            listed += ", or a text in quotes"
         self._suggestions_left -= 1
         hint = suggestion(name.replace("/", "."), known if self._suggestions_left >= 0 else ()) or (
             f"; write one of {listed}" if known else "; the model has none"

@@ -46,6 +46,16 @@ _TERMINALS: Final = {
 }
 _HABITS: Final = {"=": "==", "and": "&&", "&": "&&", "or": "||", "|": "||", "AND": "&&", "OR": "||"}
 """Operators of other languages, with ours."""
+_UNIT_WORDS: Final = frozenset({"day", "hour", "minute", "min", "second", "sec"})
+_CURLED_QUOTES: Final = frozenset("\u2018\u2019\u201c\u201d\u201e")
+_CLAUSES: Final = (
+    (("for",), "_THEN", "a rule fires as soon as its condition is true, and cannot wait"),
+    (("at",), "_RAISE", 'write the dead time before "then"'),
+    (("and", ","), "_RAISE", "write one action after the other, with nothing between them"),
+    (("else",), "_RAISE", "write a second rule with the opposite condition"),
+    (("rule", "require", "derive", "when"), "$END", "give each rule a file of its own"),
+)
+"""Words that are out of place, a terminal that the grammar expects there, and the advice."""
 
 
 @cache
@@ -113,19 +123,37 @@ def _unexpected(offset: int, word: str, previous: str, expected: AbstractSet[str
         return left_out(offset, "optional values", "write has(a.b) ? a.b : 0")
     if word in ('"', "'") and "STRING" in expected:
         return TextError(offset, f"this text does not end on its line; close it with {word}")
-    advice = ""
-    if after_value and word in _HABITS:
-        advice = f"write {_HABITS[word]}"
-    elif after_value and previous == "not":
-        advice = "write ! for not"
-    elif word in UNITS_US and previous.isdigit():
-        advice = "write the unit right after its number, like 5m"
-    elif word == "#":
-        advice = "a comment begins with //"
-    elif previous == "." and word:
-        advice = "put a name with other signs than letters, digits and _ between backticks"
+    advice = _advice_on_a_value(word, previous, expected) or _advice_on_the_form(word, expected)
     problem = f"{cite(word)} cannot stand here" if word else "the text ends too early"
     return TextError(offset, f"{problem}; {advice or f'write {_choices(expected)}'}")
+
+
+def _advice_on_a_value(word: str, previous: str, expected: AbstractSet[str]) -> str:
+    """Returns advice for a habit from another language or from prose, if the word shows one."""
+    after_value = "QMARK" in expected
+    habits = (
+        (after_value and word in _HABITS, f"write {_HABITS.get(word)}"),
+        (after_value and previous.lower() == "not", "write ! for not"),
+        ((previous, word) == ("<", ">"), "write != for unequal"),
+        (previous.isdigit() and word == ",", "write a decimal point, like 39.5"),
+        (word == "°", "write the number without its unit"),
+        (
+            previous.isdigit() and (word in UNITS_US or word.removesuffix("s") in _UNIT_WORDS),
+            "write the unit right after its number, like 5m, 12h or 1d",
+        ),
+        (word in _CURLED_QUOTES, 'write straight quotes, like "cold"'),
+        (word == "#", "a comment begins with //"),
+        (
+            previous == "." and word != "",
+            "put a name with other signs than letters, digits and _ between backticks",
+        ),
+    )
+    return next((advice for is_shown, advice in habits if is_shown), "")
+
+
+def _advice_on_the_form(word: str, expected: AbstractSet[str]) -> str:
+    """Returns advice for a clause that rules lack, or have elsewhere."""
+    return next((advice for words, at, advice in _CLAUSES if word in words and at in expected), "")
 
 
 def _choices(expected: AbstractSet[str]) -> str:

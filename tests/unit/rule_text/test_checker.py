@@ -104,6 +104,8 @@ ERRORS = {
     "require ^motor.sped > 0": "did you mean motor.speed?",
     "require ^limits.hihg > 0": "did you mean high?",
     "require ^xyz": "write one of temperature, setpoint",
+    "require mode == ^idle": "or a text in quotes",
+    "require 20 < temperature ^< 40": "20 < x && x < 40",
     "require ^reported.temperature < 40": "write telemetry.temperature",
     "require ^telemetry.starts < 40": "write reported.starts",
     "require ^desired.starts < 40": "not writable",
@@ -221,3 +223,8 @@ def test_the_rule_under_writing_a_rule_parses():
     page = (Path(__file__).resolve().parents[3] / "docs" / "rules.md").read_text()
     (text,) = re.findall(r"```text\n(.*?)```", page.split("## Writing a rule")[1], re.DOTALL)[:1]
     assert len(parse_rule(text).when.actions) == 3
+
+
+def test_the_guard_that_a_warning_advises_is_explained_in_words():
+    checked = check_rule('rule r for twin "a" require !has(level) || !open')
+    assert "reported.level is absent or reported.open is false." in checked.explanation[1]

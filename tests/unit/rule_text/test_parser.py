@@ -56,6 +56,15 @@ MISTAKES = {
     "require a ^= 1": "write ==",
     "require a ^and b": "write &&",
     "require not ^a": "write ! for not",
+    "require a <^> 1": "write !=",
+    "require a < 39^,5": "decimal point",
+    "require a < 40^°C": "without its unit",
+    "require a ^require b": "a file of its own",
+    "when a ^for 10m then raise b": "cannot wait",
+    "when a at most once in 1 ^day then raise b": "like 5m, 12h or 1d",
+    "when a then raise b ^at most once in 1d": 'before "then"',
+    "when a then raise b ^and raise c": "one action after the other",
+    "when a then raise b ^else raise c": "a second rule",
     "require a +^": "ends too early; write a value",
     "require (a^": 'write ")"',
     'require a == ^"on': "close it",
@@ -141,3 +150,7 @@ def test_damaged_text_is_checked_or_refused_but_raises_nothing_else():
 def test_lark_is_imported_only_to_parse():
     code = "import sys, twinledger.rule_text; sys.exit('lark' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+
+
+def test_the_quotes_of_a_word_processor_are_named():
+    assert "straight quotes" in problem(HEAD + "require a == \u201con\u201d").message
