@@ -87,6 +87,9 @@ def _input(read: RuleInput, unit: str) -> None:
         if not read.known:
             elements.text("is hidden from you, too large or pruned", "quiet")
             return
+        if not (read.had_value or read.has_value):
+            elements.text("had no value", "quiet")
+            return
         unchanged = (read.had_value, read.before) == (read.has_value, read.after)
         elements.text("stayed at " if unchanged else f"went from {before} to ")
         elements.text(after, "value")
@@ -95,8 +98,8 @@ def _input(read: RuleInput, unit: str) -> None:
 def _outcome(firing: ExplainedFiring) -> None:
     if firing.failed:
         with _row("Failed"):
-            detail = firing.detail.rstrip(".")
-            elements.line(f"Nothing was done{': ' if detail else ''}{detail}.", "attention")
+            detail = firing.detail.rstrip(".") or "only admins and auditors see the particulars"
+            elements.line(detail, "attention")
             if firing.code:
                 elements.note(f"The node gives the reason {firing.code}, which no proof covers.")
         return
@@ -192,7 +195,7 @@ def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -
     """Adds `fired 3 min ago`, or the reason why there is no such time."""
     if firing is None:
         guards = version.kind == "require"
-        elements.text("never fires" if guards else "no firing yet", "quiet")
+        elements.text("only rejects" if guards else "no firing yet", "quiet")
         return
     with elements.text(*(("failed ", "attention") if firing.failed else ("fired ", ""))):
         visit.age(firing.time_us)

@@ -243,7 +243,8 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
 def _silence(version: RuleVersion) -> tuple[str, str]:
     """Returns the headline and the reason for a rule without firings."""
     if version.kind == "require":
-        return "This rule never fires.", "It rejects each transaction that would break it."
+        reason = "A transaction that would break it is rejected, and its author is told why."
+        return "This kind of rule only rejects.", reason
     headline = "No firing that you may see."
     if version.state != "active":
         return headline, "A rule does nothing unless the owner of a twin has accepted it."
