@@ -188,3 +188,15 @@ def test_a_device_reads_every_page_of_rules_with_or_without_proofs(
             assert list(ledger.rules.list()) == truth
             with refused(Code.UNKNOWN_RULE):
                 ledger.rules.get("page")
+
+
+def test_a_member_without_such_twins_is_not_advised_to_accept_its_own_offer(world: World):
+    assert "--profile THEIR_PROFILE" in world.type("rule", "add", world.file(limit("offer", 1)))
+
+
+def test_recording_says_why_a_rule_failed(world: World):
+    world.ledger.twins.create("meter-1")
+    rule = 'rule share for twin "meter-1" derive share = 6 / telemetry.count'
+    world.ledger.rules.add(rule, accept=True)
+    output = world.type("twin", "record", "meter-1", "count", 0)
+    assert "utility/share@1 failed 1 time (RULE_ERROR: division by zero)." in output

@@ -97,11 +97,11 @@ def add(file: Path, accept: bool, dry_run: bool, as_json: bool, connection: Conn
 async def _who_accepts(ledger: Ledger, version: str, definition: RuleDefinition) -> str:
     """Returns the next step for a version that its own member has not accepted."""
     command = next_command(Step.ACCEPT_RULE, rule=version)
+    if not (await ledger.rules.rights(version, definition)).twins:  # it is an offer to others
+        command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
     if not definition.twin_id:
         return f"It binds the twins of each member whose admin accepts this version: {command}"
     owner = (await ledger.twins.get(definition.twin_id)).owner
-    if not version.startswith(f"{owner}/"):
-        command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
     return f"It binds {definition.twin_id} once an admin of {owner} accepts this version: {command}"
 
 

@@ -1,5 +1,6 @@
 """`twinledger rule try`: replays history in a mirror's database, and shows what a rule would do."""
 
+import re
 import time
 from contextlib import closing
 from dataclasses import replace
@@ -34,6 +35,7 @@ from twinledger.rule_text import InvalidRule
 
 _NODE_SECONDS_MAX: Final = 5.0
 _POLL_SECONDS: Final = 0.05
+_VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
     Verdict.FIRED: "it would have fired",
     Verdict.FAILED: "it would have failed",
@@ -55,9 +57,12 @@ def _day_or_time(ctx: click.Context, parameter: click.Parameter, text: str | Non
 @click.command(
     "try",
     cls=ExampledCommand,
-    example="twinledger rule try service.rule --since 2013-12-01 --devnet D",
+    example="""
+twinledger rule try service.rule --since 2013-12-01 --devnet D
+twinledger rule try maker/service@1 --since now-30d --devnet D
+""",
 )
-@click.argument("file", type=FILE)
+@click.argument("file", type=FILE, metavar="FILE|NAME@VERSION")
 @click.option(
     "--since",
     "since_us",
@@ -95,9 +100,14 @@ def try_command(
 ) -> None:
     """Shows when a rule would have acted in the past, and what it would have done.
 
-    It reads the database of your member's mirror with your identity's rights, and writes nothing.
+    Name a file, or a version on the ledger, such as one that another member offers you. It reads
+    the database of your member's mirror with your identity's rights, and writes nothing.
     """
-    text = read_rule_file(file)
+    if _VERSION.fullmatch(str(file)):
+        record = connection.run_up_to_date(lambda ledger: ledger.rules.get(str(file)))
+        text, options["member"] = record.text, record.member
+    else:
+        text = read_rule_file(file)
     identity = connection.target.identity
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")

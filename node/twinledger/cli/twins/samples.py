@@ -165,10 +165,16 @@ async def _batch_warnings(ledger: Ledger, twin_id: str, series: str) -> list[str
 
 
 def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
-    counts = Counter((e.rule, e.failed, e.code) for receipt in receipts for e in receipt.firings)
+    firings = [each for receipt in receipts for each in receipt.firings]
+    counts = Counter((each.rule, each.failed, each.code) for each in firings)
+    last_details = {(each.rule, each.code): each.detail for each in firings}
     for (rule, failed, code), count in sorted(counts.items()):
-        verb = f"failed ({code})" if failed else "fired"
-        click.echo(printable(f"The rule {rule} {verb} {plural(count, 'time', 'times')}."))
+        times, reason = (
+            plural(count, "time", "times"),
+            filter(None, (code, last_details[rule, code])),
+        )
+        outcome = f"failed {times} ({': '.join(reason)})" if failed else f"fired {times}"
+        click.echo(printable(f"The rule {rule} {outcome}."))
 
 
 async def _import(

@@ -12,8 +12,9 @@ RULES: dict[Code, Entry] = {
     ),
     Code.RULE_VIOLATED: Entry(
         "The change would break a rule that the twin's owner has accepted",
-        f"Read the rule with {Step.SHOW_RULE}, and send values that meet it. If the rule is wrong,"
-        " the twin's owner can disable it.",
+        f"Read the rule with {Step.SHOW_RULE}, and send values that meet it. A value that it reads"
+        " breaks it too if it is missing, has the wrong type, or may not be read by the rule's"
+        " member. If the rule is wrong, the twin's owner can disable it.",
         STATE,
     ),
     Code.UNKNOWN_RULE: Entry(

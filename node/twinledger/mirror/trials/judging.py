@@ -4,6 +4,7 @@ It is pure, and keeps the values as they would have been: with the rule's own ch
 and without the transactions that it would have rejected.
 """
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
@@ -40,10 +41,19 @@ class Judgement(NamedTuple):
 
 @dataclass(slots=True)
 class Counts:
-    """The figures of a trial, to which the judges of all its twins add."""
+    """The figures of a trial, to which the judges of all its twins add.
+
+    Attributes:
+        held_back: The twins and times of the last few firings that fell into the dead time.
+        stayed_true: How often the condition of a `when` was true, and had been so before.
+        valued: The paths that had a value after some transaction.
+    """
 
     replayed: int = 0
     in_dead_time: int = 0
+    held_back: deque[tuple[str, int]] = field(default_factory=lambda: deque(maxlen=3))
+    stayed_true: int = 0
+    valued: set[str] = field(default_factory=set)
     undecided: int = 0
     work: int = 0
 
@@ -110,6 +120,8 @@ class Judge:
         budget = deciding.transaction_budget(self.limits)
         written = {write.key: self._after[write.key].time_us for write in writes}
         paths, before, after = self.definition.expression.paths, self._before, self._after
+        valued = self.counts.valued
+        valued.update([p for p in paths if p not in valued and after.read(p) is not MISSING])
         self.time_us = time_of_change(paths, before.value, after.value, written, block_time_us)
         try:
             return self._decide(
@@ -166,9 +178,11 @@ class Judge:
             return None
         existed = self._before.value("model") is not MISSING
         if existed and deciding.holds(rule.expression, self._before.read, now_us, budget):
+            self.counts.stayed_true += 1
             return None
         if not deciding.dead_time_is_over(rule.dead_time_us, self._fired_us, cause.time_us):
             self.counts.in_dead_time += 1
+            self.counts.held_back.append((self.twin_id, cause.time_us))
             return None
         operations = planning.plan_actions(
             rule, cause, self._after.read, self.related, lambda _: f"{rule.name}-{_NEW_ID}"

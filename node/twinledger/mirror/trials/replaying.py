@@ -16,6 +16,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_rule_version
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
@@ -43,6 +44,7 @@ WORK_MAX: Final = 4_000_000
 _ROW_WORK: Final = 30
 _TWIN_WORK: Final = 5_000
 _KEY_WORK: Final = 500
+_PATHS_LENGTH_MAX: Final = 300
 _SPARE_SECONDS: Final = 3.0
 """A trial on a busy machine ends so long before its question's time limit."""
 
@@ -56,6 +58,7 @@ def try_rule(
     twin_id: str | None = None,
     each_sample: bool = False,
     limit: int = 100,
+    member: str = "",
 ) -> Trial:
     """Returns what a rule would have done, had it bound its twins during a period.
 
@@ -67,6 +70,7 @@ def try_rule(
         twin_id: If given, only this one of the rule's twins.
         each_sample: Whether the samples of a batch are replayed one by one.
         limit: The most outcomes to list.
+        member: The member with whose rights the rule would act, if not the reader's.
 
     Raises:
         LedgerError: INVALID_RULE, TWIN_NOT_FOUND, MODEL_NOT_FOUND or BAD_REQUEST.
@@ -77,7 +81,8 @@ def try_rule(
     result = checked(view, text)
     result.require_valid()
     definition = read_definition(result.definition)
-    replay = _Replay(view, definition, Period.of(since_us, until_us), each_sample, limit)
+    period = Period.of(since_us, until_us)
+    replay = _Replay(view, definition, member or view.reader.member, period, each_sample, limit)
     for each in _twin_ids(view, definition, twin_id):
         if not replay.add_twin(view.twin(each)):
             break
@@ -119,13 +124,20 @@ class _Replay:
     """One trial while it runs."""
 
     def __init__(
-        self, view: View, definition: Definition, period: Period, each_sample: bool, limit: int
+        self,
+        view: View,
+        definition: Definition,
+        member: str,
+        period: Period,
+        each_sample: bool,
+        limit: int,
     ) -> None:
         self.counts = Counts()
         self.outcomes: list[TrialOutcome] = []
         self.twins = self.count = self.failures = self.unseen_samples = 0
         self._view = view
         self._definition = definition
+        self._member = member
         self._period = period
         self._each_sample = each_sample
         self._limit = limit
@@ -236,8 +248,8 @@ class _Replay:
         return self.counts.work > WORK_MAX or time.monotonic() > self._deadline - _SPARE_SECONDS
 
     def _rule_reads(self, twin: TwinRecord) -> bool:
-        """Returns whether the rule could read its inputs now, if the reader's member added it."""
-        author = acting_identity(f"{self._view.reader.member}/{self._definition.name}@1")
+        """Returns whether the rule could read its inputs now."""
+        author = acting_identity(f"{self._member}/{self._definition.name}@1")
         access, paths = self._view.visibility.access(twin), self._definition.paths
         return all(access.decide(author, Permission.READ, path).allowed for path in paths)
 
@@ -252,14 +264,27 @@ class _Replay:
                 "A rule reads only the latest sample of a batch, so it would never have seen"
                 f" {_count(self.unseen_samples, 'sample')}. Each can be replayed by itself."
             )
-        if self.counts.in_dead_time:
-            held_back = _count(self.counts.in_dead_time, "firing")
-            yield f"The dead time would have held back {held_back}."
+        yield from self._reasons_for_silence()
         if self._closed_to_rule:
             yield (
-                f"A rule of {self._view.reader.member} may not read its inputs on"
+                f"A rule of {self._member} may not read its inputs on"
                 f" {_count(self._closed_to_rule, 'twin')}. The replay assumes that it may."
             )
+
+    def _reasons_for_silence(self) -> Iterator[str]:
+        """Yields the sentences that say why the rule would not have acted more often."""
+        counts = self.counts
+        absent = sorted(set(self._definition.expression.paths) - counts.valued)
+        if absent and counts.replayed:
+            yield f"There was never a value at {shortened(', '.join(absent), _PATHS_LENGTH_MAX)}."
+        if counts.stayed_true:
+            stayed = _count(counts.stayed_true, "transaction")
+            yield f"The condition was true already before {stayed}, which fires nothing."
+        if counts.in_dead_time:
+            some = ", among them" if counts.in_dead_time > len(counts.held_back) else ":"
+            times = "; ".join(f"{moment(time_us)}, {twin}" for twin, time_us in counts.held_back)
+            held_back = _count(counts.in_dead_time, "firing")
+            yield f"The dead time would have held back {held_back}{some} {times}."
 
     def gaps(self) -> Iterator[str]:
         """Yields a sentence for each part of the period that was not judged."""

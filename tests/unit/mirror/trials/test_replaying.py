@@ -156,6 +156,24 @@ def test_a_trial_leaves_out_what_is_hidden_and_counts_only_visible_twins(mirrore
         tried(mirrored, COLD, twin_id="c", by=GUEST)
 
 
+def test_a_trial_of_an_offered_rule_judges_the_rights_of_its_member(mirrored):
+    assert "may not read" not in tried(mirrored, COLD).notes[-1]
+    assert "A rule of maker may not read" in tried(mirrored, COLD, member="maker").notes[-1]
+
+
+@pytest.mark.parametrize(
+    ("condition", "reason"),
+    [
+        ("haet < 40 || telemetry.heat < 0", "There was never a value at reported/haet."),
+        ("telemetry.heat > 0", "true already before 2 transactions"),
+        ("telemetry.heat > 40 at most once in 1d", "1 firing: 1 December 2013 at 00:00:02 UTC, a."),
+    ],
+)
+def test_a_trial_says_why_a_rule_was_quiet(mirrored, condition, reason):
+    trial = tried(mirrored, f"when {condition} then raise odd", twin_id="a", each_sample=True)
+    assert [reason in each for each in trial.notes[2:]] == [True]
+
+
 @pytest.mark.parametrize(("work", "at"), [(8_000, "before b"), (5_540, "in a")])
 def test_a_trial_says_where_its_work_ran_out(mirrored, monkeypatch, work, at):
     monkeypatch.setattr(replaying, "WORK_MAX", work)
