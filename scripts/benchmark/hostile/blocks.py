@@ -52,10 +52,12 @@ from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
 from twinledger.twins.commands import load_list
 from twinledger.twins.operations.commands import KEPT_MAX
+from twinledger.twins.operations.rules import ACCEPTED_MAX
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
+from twinledger.v1.rule_pb2 import Assignment, Expression, RuleDefinition, When
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
 GOAL_S: Final = 0.5
@@ -380,6 +382,29 @@ def _commands(chain: Chain) -> Iterator[Attack]:
     )
 
 
+def _twin_rules(chain: Chain) -> Iterator[Attack]:
+    """Yields the attacks with the densest rule, and with a full list of the longest names."""
+
+    def densest(number: int) -> RuleDefinition:
+        items = Expression(call="list", arguments=[Expression(call="now")] * 999)
+        values = [Assignment(path=f"reported/{name}", value=items) for name in "ab"]
+        when = When(condition=Expression(call="now"), actions=[{"set": {"assignments": values}}])
+        return RuleDefinition(name=f"r{number}".ljust(48, "r"), model="Unused", when=when)
+
+    def name(number: int) -> str:
+        return f"utility/{densest(number).name}"
+
+    for number in range(ACCEPTED_MAX):
+        adopted = [op.add_rule(densest(number), 1), op.accept_rule(name(number), 1)]
+        _append(chain, [_signed(chain, adopted, [ADMIN], 0)])
+    accept, disable = op.accept_rule(name(0), 1), op.disable_rule(name(0))
+    small = RuleDefinition(name="s", model=_LARGEST, require=Expression(call="now"))
+    yield Attack("add the densest rule", lambda n: [op.add_rule(densest(ACCEPTED_MAX + n), 1)])
+    yield Attack("add a rule for a largest model", _many(lambda n: op.add_rule(small, n + 1), 20))
+    yield Attack("accept a rule again", lambda _: [accept] * 20)
+    yield Attack("disable and accept a rule", lambda _: [disable, accept] * 10)
+
+
 def _signing_key(name: str) -> SigningKey:
     return SigningKey.load(name.encode().ljust(32, b"~"))
 
@@ -531,7 +556,8 @@ def main() -> None:
         click.echo(f"\nThe slowest blocks at the default limits (goal: under {GOAL_S:.1f} s)\n")
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
-        for attack in joined((*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain)), _commands(chain)):
+        attacks = (*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain))
+        for attack in joined(attacks, _commands(chain), _twin_rules(chain)):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(
