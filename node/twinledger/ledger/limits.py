@@ -54,7 +54,7 @@ DEFAULT_LIMITS = Limits()
 # maps in which a value is stored (canonical nesting ends at 16) and keeps wire messages well within
 # protobuf's depth of 100. A transaction and a block each travel in one message, which nodes receive
 # and parse in one piece. Every update reads the whole policy of its twin, yet counts as the same
-# work however large that is.
+# work however large that is. Rules turn work into receipts, and those of a block must fit a proof.
 RANGES: dict[str, tuple[int, int]] = {
     "max_lifetime_us": (600_000_000, 7 * 86_400_000_000),
     "max_transaction_bytes": (32_768, 1_048_576),
@@ -68,7 +68,7 @@ RANGES: dict[str, tuple[int, int]] = {
     "max_requests_per_s": (100, 1_000_000),
     "max_block_bytes": (32_768, 2_097_152),
     "max_block_transactions": (1, 100_000),
-    "max_block_work": (20_000, 10_000_000),
+    "max_block_work": (20_000, 4_000_000),
     "max_clock_lead_us": (1_000_000, 60_000_000),
 }
 

@@ -209,7 +209,7 @@ LIMITS: Final = {
     "max_requests_per_s": (20000, 100, 1000000),
     "max_block_bytes": (1048576, 32768, 2097152),
     "max_block_transactions": (2000, 1, 100000),
-    "max_block_work": (400000, 20000, 10000000),
+    "max_block_work": (400000, 20000, 4000000),
     "max_clock_lead_us": (10000000, 1000000, 60000000),
 }
 RULES: Final = {

@@ -4,10 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import Chain
+from tests.unit.execution.chain import MAKER, Chain
 from tests.unit.execution.ruling import MODEL, adopt
 from tests.unit.ledger.wire import create, set_, update
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.credentials.channels import ANSWER_BYTES_MAX
+from twinledger.ledger.block import PAYLOAD_BYTES_MAX
+from twinledger.ledger.limits import DEFAULT_LIMITS, WIDEST_LIMITS
+from twinledger.ledger.receipt import encode_refusals
+from twinledger.proofs.bundle import MAX_BYTES
 
 TOUCH = update("pump", set_("x", 1))
 
@@ -53,3 +57,21 @@ def test_a_block_whose_work_is_used_up_leaves_the_rest_for_the_next(chain: Chain
     assert [each.outcome for each in chain.append(*raws)] == [outcome] * 4 + ["BLOCK_FULL"] * 2
     assert chain.newest.left_over == tuple(raws[4:])
     assert [each.outcome for each in chain.append(*raws[4:])] == [outcome] * 2
+
+
+def test_the_receipts_of_rules_fit_a_proof_and_a_message_under_the_widest_limits():
+    """Else a proven watch, or every mirror, would stop at such a block for ever."""
+    chain, ids = Chain(), [str(number).ljust(128, "t") for number in range(20)]
+    chain.submit(*[create(twin_id, model=MODEL) for twin_id in ids])
+    without_rules = len(chain.newest.receipts[0])
+    forbidden = ".".join(["p" * 64] * 7)  # a failure has the most bytes for its work
+    adopt(chain, f"when {forbidden} then raise high", "r" * 48, by=MAKER)
+    chain.submit(*[update(twin_id, set_("x", 1)) for twin_id in ids])
+    block = chain.newest
+    assert len(block.refusals) == len(ids)
+    times = WIDEST_LIMITS.max_block_work * 1.5 / block.work[0].rules
+    longer_member = len(ids) * 64
+    receipts = (len(block.receipts[0]) - without_rules + longer_member) * times
+    refusals = (len(encode_refusals(block.refusals)) + longer_member) * times
+    assert PAYLOAD_BYTES_MAX + receipts < MAX_BYTES
+    assert PAYLOAD_BYTES_MAX + receipts + refusals < ANSWER_BYTES_MAX

@@ -237,7 +237,7 @@ DEFINITIONS: Final[tuple[Any, ...]] = (
 
 
 def test_both_take_and_store_the_same_definitions():
-    chain = Both(replace(DEFAULT_LIMITS, max_block_work=10_000_000))
+    chain = Both(replace(DEFAULT_LIMITS, max_block_work=4_000_000))
     rules = [{"name": f"r{n}", "model": MODEL} | each for n, each in enumerate(DEFINITIONS)]
     results = chain.append(*[chain.sign(add_rule(RuleDefinition(**each), 1)) for each in rules])
     assert {each.outcome for each in results} >= {"COMMITTED", "INVALID_RULE"}
