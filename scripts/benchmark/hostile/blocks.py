@@ -57,7 +57,14 @@ from twinledger.twins.policy import Policy, policy_key
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
-from twinledger.v1.rule_pb2 import Assignment, Expression, RuleDefinition, When
+from twinledger.v1.rule_pb2 import (
+    Assignment,
+    Expression,
+    RuleAction,
+    RuleDefinition,
+    SetAction,
+    When,
+)
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
 GOAL_S: Final = 0.5
@@ -388,7 +395,8 @@ def _twin_rules(chain: Chain) -> Iterator[Attack]:
     def densest(number: int) -> RuleDefinition:
         items = Expression(call="list", arguments=[Expression(call="now")] * 999)
         values = [Assignment(path=f"reported/{name}", value=items) for name in "ab"]
-        when = When(condition=Expression(call="now"), actions=[{"set": {"assignments": values}}])
+        action = RuleAction(set=SetAction(assignments=values))
+        when = When(condition=Expression(call="now"), actions=[action])
         return RuleDefinition(name=f"r{number}".ljust(48, "r"), model="Unused", when=when)
 
     def name(number: int) -> str:

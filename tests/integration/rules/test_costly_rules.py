@@ -23,8 +23,7 @@ def test_a_flood_with_costly_rules_is_not_stored_again_and_again(tmp_path: Path)
                 ledger.submit(*adopted(definition("require has(reported.text)", name)))
             first = ledger.linearize() + 1
             flood = [op.update_twin("pump", set={"flow": number}) for number in range(FLOOD)]
-            receipts = [each.receipt for each in ledger.submit_many(flood)]
-            assert all(each is not None and each.committed for each in receipts)
+            assert all(each.receipt.committed for each in ledger.submit_many(flood))
             heights = range(first, ledger.linearize() + 1)
             stored = sum(len(ledger.block(height).transactions) for height in heights)
     assert stored <= 4 * FLOOD  # only the first blocks, made before the cost was known, overflow
