@@ -23,7 +23,13 @@ from twinledger.twins.records import (
     leaf_origin,
     relationship_origin,
 )
-from twinledger.twins.rules.deciding import Budget, entry_at, leaf_keys, time_of_cause
+from twinledger.twins.rules.deciding import (
+    Budget,
+    entry_at,
+    leaf_keys,
+    stored_in_parts,
+    time_of_cause,
+)
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.state_keys import relationship_key
 
@@ -96,9 +102,8 @@ class Inputs:
             return _FORBIDDEN
         leaf = self._leaf_holding(path)
         if leaf is None:
-            # Else a writer could hide a map from a rule by writing each entry at its own path.
             if self._state.tally(f"property/{self._twin.twin_id}/{path}".encode()):
-                raise EvaluationError(f"{path} is stored in parts; a rule must read each by itself")
+                raise stored_in_parts(path)
             return MISSING
         return entry_at(leaf.value(), leaf.key, path)
 

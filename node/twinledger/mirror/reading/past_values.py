@@ -48,6 +48,17 @@ def keys_holding(paths: Iterable[str]) -> list[str]:
     return sorted({key for path in paths for key in leaf_keys(path)})
 
 
+def keys_below(view: View, twin_id: str, path: str, limit: int) -> list[str]:
+    """Returns the first properties that a twin has ever had below a path."""
+    keys: list[str] = []
+    query = select(_CHANGES.key).where(_CHANGES.twin_id == twin_id, _CHANGES.key < f"{path}0")
+    query, previous = query.order_by(_CHANGES.key).limit(1), f"{path}/"
+    # One lookup for each key, because DISTINCT would read every value that each has had.
+    while len(keys) < limit and (previous := view.scalar(query.where(_CHANGES.key > previous))):
+        keys.append(previous)
+    return keys
+
+
 def holder_of(path: str, value_of: Callable[[str], object]) -> str:
     """Returns the key that holds a path, given each key's value; empty if none does."""
     if value_of(path) is not MISSING:

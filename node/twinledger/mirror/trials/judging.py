@@ -7,6 +7,7 @@ and without the transactions that it would have rejected.
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import encode
@@ -65,8 +66,22 @@ class _Values(dict[str, Write]):
         write = self.get(key)
         return MISSING if write is None else write.value
 
-    def read(self, path: str) -> object:
+    def at(self, path: str) -> object:
         return read_path(path, self.value)
+
+    def read(self, path: str) -> object:
+        """Returns the value at a path as a rule reads it, or raises EvaluationError."""
+        value = self.at(path)
+        if value is MISSING and path in self._in_parts:
+            raise deciding.stored_in_parts(path)
+        return value
+
+    @cached_property
+    def _in_parts(self) -> set[str]:
+        keys = (key for key, write in self.items() if write.value is not MISSING)
+        return {
+            above for key in keys if not is_series(key) for above in deciding.leaf_keys(key)[1:]
+        }
 
 
 @dataclass(slots=True)
@@ -121,7 +136,7 @@ class Judge:
         written = {write.key: self._after[write.key].time_us for write in writes}
         paths, before, after = self.definition.expression.paths, self._before, self._after
         valued = self.counts.valued
-        valued.update([p for p in paths if p not in valued and after.read(p) is not MISSING])
+        valued.update([p for p in paths if p not in valued and after.at(p) is not MISSING])
         self.time_us = time_of_change(paths, before.value, after.value, written, block_time_us)
         try:
             return self._decide(
@@ -140,7 +155,7 @@ class Judge:
     def inputs(self) -> tuple[RuleInput, ...]:
         """Returns the inputs of the last transaction that was judged; their size is work."""
         inputs = tuple(
-            RuleInput.of(path, self._before.read(path), self._after.read(path))
+            RuleInput.of(path, self._before.at(path), self._after.at(path))
             for path in sorted(self.definition.expression.paths)
         )
         self.counts.work += sum(len(encode(each.before) + encode(each.after)) for each in inputs)

@@ -21,7 +21,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.past_values import keys_holding, value_at
+from twinledger.mirror.reading.past_values import keys_below, keys_holding, value_at
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -44,6 +44,8 @@ WORK_MAX: Final = 4_000_000
 _ROW_WORK: Final = 30
 _TWIN_WORK: Final = 5_000
 _KEY_WORK: Final = 500
+_PARTS_MAX: Final = 32
+"""The properties below one input that are followed, to see whether it was stored in parts."""
 _PATHS_LENGTH_MAX: Final = 300
 _SPARE_SECONDS: Final = 3.0
 """A trial on a busy machine ends so long before its question's time limit."""
@@ -160,12 +162,21 @@ class _Replay:
             return True
         self.twins += 1
         self._closed_to_rule += not self._rule_reads(twin)
-        keys = [key for key in keys_holding(paths) if view.visibility.reads(twin_id, key)]
+        keys = sorted({*keys_holding(paths), *self._parts(twin_id)})
+        keys = [key for key in keys if view.visibility.reads(twin_id, key)]
         self.counts.work += _KEY_WORK * len(keys)
         timeline = Timeline(view, twin_id, keys, view.visibility.reads_all_of(twin_id))
         if versions := timeline.versions(self._period):
             self._replay(timeline, versions)
         return not self._cut_at
+
+    def _parts(self, twin_id: str) -> Iterator[str]:
+        """Yields the properties below the rule's inputs, which make reading those an error."""
+        for path in self._definition.paths:
+            if not is_series(path) and not self._is_spent():
+                parts = keys_below(self._view, twin_id, path, _PARTS_MAX)
+                self.counts.work += _KEY_WORK * len(parts)
+                yield from parts
 
     def _replay(self, timeline: Timeline, versions: range) -> None:
         view, twin_id = self._view, timeline.twin_id

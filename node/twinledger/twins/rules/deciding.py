@@ -103,6 +103,14 @@ def entry_at(value: object, leaf_key: str, path: str) -> object:
     return value
 
 
+def stored_in_parts(path: str) -> EvaluationError:
+    """Returns the error for reading a path that no leaf holds, but that has properties below it.
+
+    If it were missing, a writer could hide a map from a rule by writing each entry at its own path.
+    """
+    return EvaluationError(f"{path} is stored in parts; a rule must read each by itself")
+
+
 def is_true(condition: Node, read: Read, now_us: int, budget: Budget) -> bool:
     """Returns whether a condition is true. It is not if something that it needs is missing.
 

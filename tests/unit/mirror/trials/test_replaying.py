@@ -229,3 +229,22 @@ def test_the_machine_would_have_had_two_work_orders(tmp_path, per_operation):
     assert (trial.complete, trial.replayed) == (True, 22_695 + 1)  # and the creation
     times = [datetime.fromtimestamp(each.time_us / 1e6, UTC) for each in trial.outcomes]
     assert [f"{each:%F}" for each in times] == ["2013-12-16", "2014-02-08"]
+
+
+def test_a_map_that_was_written_in_parts_is_an_error_in_a_trial_as_on_the_ledger(tmp_path):
+    body = "require !has(reported.motor)"
+    transactions = [
+        [op.update_twin("a", set={"motor/speed": 9})],
+        [op.update_twin("b", set={"motor2": 1, "motor0/speed": 1})],
+        [op.update_twin("b", set={"motor": {"speed": 1}})],
+    ]
+    with Mirrored(tmp_path / "ruled.sqlite") as ruled:
+        results = played(ruled, adopted(definition(body)), transactions)
+        assert [each.committed for each in results] == [False, True, False]
+    with Mirrored(tmp_path / "without.sqlite") as without:
+        first, _, last = played(without, [op.create_twin("other")], transactions)
+        rejected = [each.transaction_id for each in tried(without, body).outcomes]
+        assert sorted(rejected) == sorted([first.transaction_id, last.transaction_id])
+        (failed,) = tried(without, "when size(motor) > 5 then raise many").outcomes
+        assert (failed.twin_id, failed.verdict) == ("a", "failed")
+        assert "reported/motor is stored in parts" in failed.sentences[0]
