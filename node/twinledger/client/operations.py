@@ -232,9 +232,17 @@ def register_model(model: model_pb2.Model) -> Operation:
 
 
 @checked
-def add_rule(definition: rule_pb2.RuleDefinition, version: int = 1) -> Operation:
-    """Adds a version of a rule for the signer's member. It binds no twin until it is accepted."""
-    return Operation(add_rule=rule_pb2.AddRule(definition=definition, version=version))
+def add_rule(
+    definition: rule_pb2.RuleDefinition, version: int = 1, *, offer_to: Sequence[str] = ()
+) -> Operation:
+    """Adds a version of a rule for the signer's member. It binds no twin until it is accepted.
+
+    If it creates twins, only that member and those in `offer_to` may accept it.
+    """
+    offered_to = sorted(set(offer_to))
+    return Operation(
+        add_rule=rule_pb2.AddRule(definition=definition, version=version, offered_to=offered_to)
+    )
 
 
 @checked

@@ -18,7 +18,6 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import RuleRights, rights_on, sampled_twins
 from twinledger.client.sending.sender import Sender, receipt_of
-from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -45,6 +44,7 @@ class AddedRule:
     Attributes:
         id: The version that has this text, such as `acme/service@2`.
         checked: The result of its check, with the definition and any warnings.
+        offered_to: The other members that may accept it; None if it creates no twins, so all may.
         added: False if the rule's newest version was this one already.
         accepted: Whether this client's member has accepted that version, now or earlier.
         receipt: The receipt, which is a node's word; None if nothing was sent.
@@ -52,6 +52,7 @@ class AddedRule:
 
     id: str
     checked: Checked
+    offered_to: tuple[str, ...] | None
     added: bool
     accepted: bool
     receipt: TransactionReceipt | None
@@ -105,28 +106,33 @@ class RuleRegistry:
         self,
         rule: RuleSource,
         *,
+        offer_to: Sequence[str] = (),
         accept: bool = False,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AddedRule:
         """Checks a rule, and adds it as the next version of its name. That binds no twin yet.
 
-        If the newest version is the same and is not disabled, it adds nothing. With `accept` this
-        client's member accepts the version in the same transaction. With `dry_run` a node only
-        simulates the transaction. `timeout_seconds` applies to each call.
+        A rule that creates twins, which this client's member will own, can be accepted only by that
+        member and by those in `offer_to`. If the newest version has the same text and offer and is
+        not disabled, it adds nothing. With `accept` this client's member accepts the version in the
+        same transaction. With `dry_run` a node only simulates the transaction. `timeout_seconds`
+        applies to each call.
 
         Raises:
             LedgerError: as `check` and `Ledger.submit` do.
         """
         checked = await self.check(rule, timeout_seconds=timeout_seconds)
-        definition, member = read_definition(checked.definition).to_message(), self._member()
+        tree, member = read_definition(checked.definition), self._member()
+        definition, offer = tree.to_message(), tuple(sorted(set(offer_to) - {member}))
         name = f"{member}/{definition.name}"
         newest = await self._find(name, 0, timeout_seconds)
-        if newest and newest.definition == definition and not newest.disabled:
+        same = newest and (newest.definition, newest.offered_to or ()) == (definition, offer)
+        if newest and same and not newest.disabled:
             version, added, was_accepted = newest.version, False, member in newest.accepted_by
         else:
             version, added, was_accepted = newest.version + 1 if newest else 1, True, False
-        changes = [operations.add_rule(definition, version)] if added else []
+        changes = [operations.add_rule(definition, version, offer_to=offer)] if added else []
         if accept and not was_accepted:
             changes.append(operations.accept_rule(name, version))
         receipt = None
@@ -135,30 +141,26 @@ class RuleRegistry:
         elif changes:
             signed = await self._sender.sign(changes)
             receipt = receipt_of(await self._sender.submit(signed, timeout_seconds=timeout_seconds))
-        accepted = accept or was_accepted
-        return AddedRule(version_name(name, version), checked, added, accepted, receipt)
+        accepted, offered_to = accept or was_accepted, offer if tree.creates else None
+        return AddedRule(version_name(name, version), checked, offered_to, added, accepted, receipt)
 
     async def accept(
-        self,
-        version: str,
-        *,
-        authors: Sequence[Identity] = (),
-        timeout_seconds: Seconds | None = None,
+        self, version: str, *, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         It replaces any other version of that rule. The number is required, so that a version which
-        was added meanwhile is never accepted unseen. If another member's rule creates twins, which
-        that member will own, one of its admins or operators must be among the `authors`.
+        was added meanwhile is never accepted unseen.
 
         Raises:
-            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN or TOO_MANY_ACCEPTED among others.
+            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED or TOO_MANY_ACCEPTED among
+                others.
         """
         name, number = self._split(version)
         if not number:
             raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
         operation = operations.accept_rule(name, number)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def disable(
         self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None

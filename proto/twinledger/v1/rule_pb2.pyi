@@ -318,20 +318,28 @@ class AddRule(google.protobuf.message.Message):
 
     DEFINITION_FIELD_NUMBER: builtins.int
     VERSION_FIELD_NUMBER: builtins.int
+    OFFERED_TO_FIELD_NUMBER: builtins.int
     version: builtins.int
     """1 for a new rule, else one more than its latest version."""
     @property
     def definition(self) -> global___RuleDefinition:
         """The rule."""
 
+    @property
+    def offered_to(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The members that may accept a version that creates twins, besides its own: distinct and
+        ascending. Empty for any other version, which every member may accept.
+        """
+
     def __init__(
         self,
         *,
         definition: global___RuleDefinition | None = ...,
         version: builtins.int = ...,
+        offered_to: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["definition", b"definition"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["definition", b"definition", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["definition", b"definition", "offered_to", b"offered_to", "version", b"version"]) -> None: ...
 
 global___AddRule = AddRule
 

@@ -169,12 +169,17 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
     assert "RULE_FIRED maintenance/hot@1 on boiler-1" in output
 
 
-def test_another_members_rule_that_creates_twins_is_accepted_with_its_signature(
+def test_another_members_rule_that_creates_twins_is_accepted_once_it_is_offered(
     user: User, devnet: Path
 ):
     Path("order").write_text('rule order for model "Kiln" when hot then create "Job" related by at')
-    user.type("rule", "add", "order", "--devnet", devnet, "--as", "maintenance/admin")
-    accept = ("rule", "accept", "maintenance/order", "--devnet", devnet)
-    user.fail("needs the signature of an admin or operator of maintenance", *accept)
-    output = user.type(*accept, "--also-sign", devnet / "keys" / "maintenance.admin.key")
-    assert "utility has accepted maintenance/order@1" in output
+    add = ("rule", "add", "order", "--devnet", devnet, "--as", "maintenance/admin")
+    assert "offered to nobody" in user.type(*add)
+    accept = ("rule", "accept", "maintenance/order@1", "--devnet", devnet)
+    user.fail("ask maintenance for a version like maintenance/order@1", *accept)
+    output = user.type(*add, "--offer-to", "utility")
+    assert "Added maintenance/order@2" in output
+    assert "on the ledger already" in user.type(*add, *["--offer-to", "utility"] * 2)
+    output = user.follow(Step.ACCEPT_RULE, output, member="utility")
+    assert "utility has accepted maintenance/order@2" in output
+    assert "to   utility" in user.type("rule", "show", "maintenance/order", "--devnet", devnet)

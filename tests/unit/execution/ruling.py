@@ -35,11 +35,11 @@ def adopt(
     owner: Signer = UTILITY,
     version: int = 1,
 ) -> None:
-    """One admin adds a rule, and the same or another accepts it; both, if it creates twins."""
+    """One admin adds a rule, and the same or another accepts it; it is offered if it must be."""
     add, accept = adopted(definition(body, name, scope), by.identity.partition("/")[0], version)
-    creates = any(each.HasField("create") for each in add.add_rule.definition.when.actions)
-    accepting = [owner, by] if creates and by is not owner else [owner]
-    results = chain.append(chain.sign(add, by=[by]), chain.sign(accept, by=accepting))
+    if by is not owner and any(a.HasField("create") for a in add.add_rule.definition.when.actions):
+        add.add_rule.offered_to.append(owner.identity.partition("/")[0])
+    results = chain.append(chain.sign(add, by=[by]), chain.sign(accept, by=[owner]))
     assert [each.outcome for each in results] == ["COMMITTED"] * 2, chain.newest.refusals
 
 

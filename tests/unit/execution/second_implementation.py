@@ -465,7 +465,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
         kind == "rotate_key" and m.HasField("endorsement")
     ):
         work += 3000
-    work += 4 * m.definition.ByteSize() if kind == "add_rule" else 0
+    work += 4 * m.definition.ByteSize() + 10 * len(m.offered_to) if kind == "add_rule" else 0
     return int(work)
 
 

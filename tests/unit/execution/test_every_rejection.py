@@ -256,6 +256,11 @@ def under_rule(chain: Chain, text: str) -> bytes:
     return chain.sign(update("pump", set_("x", [0] * 100)))
 
 
+def not_offered(chain: Chain) -> bytes:
+    adopt(chain, 'when x < 0 then create "Order" related by concerns')
+    return chain.sign(accept_rule("utility/rule", 1), by=[MAKER])
+
+
 ADD_RULE, WITHDRAW_RULE = (
     add_rule(definition("require true")),
     disable_rule("utility/rule", everywhere=True),
@@ -279,6 +284,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.GUARDED_PART: whole_map,
     Code.RULE_NOT_ACCEPTED: lambda chain: after(chain, [ADD_RULE], disable_rule("utility/rule")),
     Code.RULE_WITHDRAWN: lambda chain: after(chain, [ADD_RULE, WITHDRAW_RULE], WITHDRAW_RULE),
+    Code.RULE_NOT_OFFERED: not_offered,
     Code.TOO_MANY_ACCEPTED: one_rule_more,
     Code.RULE_VIOLATED: lambda chain: under_rule(chain, "require x == 1"),
     Code.RULE_TOO_COSTLY: lambda chain: under_rule(chain, "require x.all(a, x.all(b, a == b))"),

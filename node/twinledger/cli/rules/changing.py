@@ -1,6 +1,5 @@
 """`twinledger rule add|accept|disable`: the commands with which admins change rules."""
 
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -14,19 +13,13 @@ from twinledger.cli.rules.checking import (
 )
 from twinledger.cli.rules.reading import print_text_and_needs, scope_text
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import (
-    Connection,
-    also_sign_option,
-    authors_of,
-    connection_options,
-)
+from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json, print_warnings
 from twinledger.client import (
     AddedRule,
-    Identity,
     InvalidRule,
     Ledger,
     MissingRight,
@@ -37,6 +30,7 @@ from twinledger.client import (
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.rules.records import require_offered
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _UNCHANGED: Final = "Nothing was changed."
@@ -47,28 +41,41 @@ _GRANTS_MAX: Final = 8
 @click.command(
     cls=ExampledCommand,
     example="""
-twinledger rule add service.rule --devnet D --as maker/admin
+twinledger rule add service.rule --offer-to utility --devnet D --as maker/admin
 twinledger rule add service.rule --accept --devnet D
 """,
 )
 @file_argument
+@click.option(
+    "--offer-to",
+    multiple=True,
+    metavar="MEMBER",
+    help="Let this member accept a rule that creates twins, which you will own. Repeatable.",
+)
 @click.option("--accept", is_flag=True, help="Also bind your own company's twins by it.")
 @dry_run_option
 @json_option
 @connection_options
-def add(file: Path, accept: bool, dry_run: bool, as_json: bool, connection: Connection) -> None:
+def add(
+    file: Path,
+    offer_to: tuple[str, ...],
+    accept: bool,
+    dry_run: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
     """Checks a rule, and adds it as the next version of its name. Every identity can read it.
 
-    It binds no twin until the twin's owner accepts this version. If the newest version is the same
-    already, nothing is added, so you can run it again.
+    It binds no twin until the twin's owner accepts this version. If the newest version has the same
+    text and offer already, nothing is added, so you can run it again.
     """
 
     async def work(ledger: Ledger) -> tuple[AddedRule, str, list[str]]:
-        outcome = await ledger.rules.add(file, accept=accept, dry_run=dry_run)
+        outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
         definition = outcome.checked.definition
         if outcome.accepted:
             return outcome, "", await _rights_warnings(ledger, outcome.id, definition)
-        return outcome, await _who_accepts(ledger, outcome.id, definition), []
+        return outcome, await _who_accepts(ledger, outcome, _member(connection)), []
 
     try:
         outcome, advice, warnings = connection.run_up_to_date(work)
@@ -78,7 +85,7 @@ def add(file: Path, accept: bool, dry_run: bool, as_json: bool, connection: Conn
         content = checked_json(outcome.checked)
         content["warnings"] += warnings
         facts = {"id": outcome.id, "added": outcome.added, "accepted": outcome.accepted}
-        print_json(facts | {"receipt": outcome.receipt} | content)
+        print_json(facts | {"offered_to": outcome.offered_to, "receipt": outcome.receipt} | content)
         return
     print_rule_warnings(outcome.checked, file)
     if not outcome.added:
@@ -87,40 +94,54 @@ def add(file: Path, accept: bool, dry_run: bool, as_json: bool, connection: Conn
         click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
     if outcome.accepted:
         _print_binding(outcome.id, outcome.checked.definition, connection, dry_run)
-    elif not dry_run:
+    if outcome.offered_to is not None:
+        click.echo(_offer_text(outcome.offered_to, _member(connection)))
+    if advice and not dry_run:
         click.echo(advice)
     if dry_run:
         click.echo(_UNCHANGED)
     print_warnings(warnings)
 
 
-async def _who_accepts(ledger: Ledger, version: str, definition: RuleDefinition) -> str:
-    """Returns the next step for a version that its own member has not accepted."""
+def _offer_text(offered_to: tuple[str, ...], member: str) -> str:
+    if offered_to:
+        return (
+            f"It creates twins that {member} will own, and is offered to {', '.join(offered_to)}."
+        )
+    return (
+        f"It creates twins and is offered to nobody, so only {member} can accept it."
+        " For another member, add it again with --offer-to MEMBER."
+    )
+
+
+async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
+    """Returns the next step for a version that its own member has not accepted, if there is one."""
+    version, definition, offered_to = outcome.id, outcome.checked.definition, outcome.offered_to
     command = next_command(Step.ACCEPT_RULE, rule=version)
-    if not (await ledger.rules.rights(version, definition)).twins:  # it is an offer to others
+    if offered_to != () and not (await ledger.rules.rights(version, definition)).twins:
         command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
     if not definition.twin_id:
+        if offered_to == ():
+            return f"It binds your company's twins once an admin accepts this version: {command}"
         return f"It binds the twins of each member whose admin accepts this version: {command}"
     owner = (await ledger.twins.get(definition.twin_id)).owner
+    if offered_to is not None and owner not in (member, *offered_to):
+        return f"{definition.twin_id} belongs to {owner}, so it needs --offer-to {owner}."
     return f"It binds {definition.twin_id} once an admin of {owner} accepts this version: {command}"
 
 
 @click.command(cls=ExampledCommand, example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
-@also_sign_option
 @dry_run_option
 @json_option
 @connection_options
-def accept(
-    name: str, also: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection
-) -> None:
+def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
-    left out only while the rule has just one. If another member's rule creates twins, which that
-    member will own, one of its admins or operators must sign too.
+    left out only while the rule has just one. Another member's rule that creates twins must be
+    offered to your company.
     """
-    authors = authors_of(connection, also)
 
     async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[str]]:
         record = await ledger.rules.get(name)
@@ -130,12 +151,13 @@ def accept(
             raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
         if record.disabled:
             raise LedgerError(Code.RULE_WITHDRAWN, record.id)
+        require_offered(record.id, record.offered_to, _member(connection))
         warnings = await _misfit_warnings(ledger, record)
         warnings += await _rights_warnings(ledger, record.id, record.definition)
         if _member(connection) in record.accepted_by:
             return record, None, warnings
         operation = operations.accept_rule(record.name, record.version)
-        return record, await _submit(ledger, operation, dry_run, authors), warnings
+        return record, await _submit(ledger, operation, dry_run), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
     if as_json:
@@ -243,13 +265,11 @@ def disable(
         click.echo(f"Disabled {rule} for {whom}.")
 
 
-async def _submit(
-    ledger: Ledger, operation: Operation, dry_run: bool, authors: Sequence[Identity] = ()
-) -> TransactionReceipt | None:
+async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:
     """Submits an operation, or only raises the error that it would get."""
     if not dry_run:
-        return await ledger.submit(operation, authors=authors)
-    await ledger.simulate(operation, co_authors=[each.name for each in authors[1:]])
+        return await ledger.submit(operation)
+    await ledger.simulate(operation)
     return None
 
 

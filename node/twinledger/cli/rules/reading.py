@@ -12,6 +12,7 @@ from twinledger.cli.shell.output import print_fields, print_json, print_table, t
 from twinledger.client import Ledger, RuleRecord
 from twinledger.client.rule_rights import needs_of
 from twinledger.ledger.untrusted import printable
+from twinledger.twins.rules.printing import offer_text
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 
@@ -64,6 +65,7 @@ def show(name: str, as_json: bool, connection: Connection) -> None:
         [
             ("version", f"{record.id}, of {record.latest}"),
             ("added", f"by {authors} at {time_text(record.origin.block_time_us)}"),
+            ("offered to", printable(offer_text(record.offered_to))),
             ("accepted by", _acceptors(record)),
             *((f"version {each.version}", _binds(each)) for each in others),
         ]

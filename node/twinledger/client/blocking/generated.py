@@ -578,6 +578,7 @@ class SyncRuleRegistry:
         self,
         rule: RuleSource,
         *,
+        offer_to: Sequence[str] = (),
         accept: bool = False,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -587,23 +588,21 @@ class SyncRuleRegistry:
         See `RuleRegistry.add`.
         """
         return self._thread.run(
-            self._async.add(rule, accept=accept, dry_run=dry_run, timeout_seconds=timeout_seconds)
+            self._async.add(
+                rule,
+                offer_to=offer_to,
+                accept=accept,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
         )
 
-    def accept(
-        self,
-        version: str,
-        *,
-        authors: Sequence[Identity] = (),
-        timeout_seconds: Seconds | None = None,
-    ) -> TransactionReceipt:
+    def accept(self, version: str, *, timeout_seconds: Seconds | None = None) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         See `RuleRegistry.accept`.
         """
-        return self._thread.run(
-            self._async.accept(version, authors=authors, timeout_seconds=timeout_seconds)
-        )
+        return self._thread.run(self._async.accept(version, timeout_seconds=timeout_seconds))
 
     def disable(
         self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None

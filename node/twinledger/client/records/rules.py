@@ -24,6 +24,7 @@ class RuleRecord:
         origin: The transaction that added it.
         accepted_by: The members whose twins it binds, by name; none if it is disabled.
         disabled: Whether it was disabled everywhere or its member was removed. Both are final.
+        offered_to: The other members that may accept it; None if it creates no twins, so all may.
     """
 
     name: str
@@ -33,6 +34,7 @@ class RuleRecord:
     origin: Origin
     accepted_by: tuple[str, ...]
     disabled: bool
+    offered_to: tuple[str, ...] | None
 
     @property
     def id(self) -> str:
@@ -80,7 +82,9 @@ def versions_of(name: str, state: Mapping[bytes, bytes], wanted: int) -> Iterato
         disabled = version <= head.withdrawn or name.partition("/")[0] not in members
         by = () if disabled else tuple(each for each in accepted if accepted[each] == version)
         definition = stored.definition.to_message()
-        yield RuleRecord(name, version, head.latest, definition, stored.origin, by, disabled)
+        yield RuleRecord(
+            name, version, head.latest, definition, stored.origin, by, disabled, stored.offered_to
+        )
 
 
 def member_names(state: Mapping[bytes, bytes]) -> list[str]:

@@ -32,6 +32,12 @@ RULES: dict[Code, Entry] = {
         "That is final for the versions it had then. The member can add a new version.",
         STATE,
     ),
+    Code.RULE_NOT_OFFERED: Entry(
+        "This version of the rule creates twins, and is not offered to your member",
+        "The member that added the rule would own those twins. Ask one of its admins to add the"
+        " rule again with --offer-to and your member's name, and accept that new version.",
+        STATE,
+    ),
     Code.RULE_NOT_ACCEPTED: Entry(
         "Your member has not accepted this rule",
         "There is nothing to disable for your twins. If the rule is your member's, you can disable"

@@ -27,7 +27,7 @@ from sqlalchemy import (
     true,
 )
 
-VERSION: Final = 2
+VERSION: Final = 3
 """Raise it with every change of the tables."""
 
 TEXT_PREFIX: Final = 64
@@ -186,6 +186,7 @@ rule_versions: Final = _table(
     _required("kind"),
     _required("scope"),
     _required("text", Text),
+    Column("offered_to", Text),  # names between spaces; null if every member may accept it
     *_origin(),
 )
 rule_inputs: Final = _table("rule_inputs", _key("rule"), _key("version", BigInteger), _key("path"))

@@ -142,7 +142,8 @@ def _rule_version(_key: Values, raw: bytes) -> list[Values]:
     record = rule_records.RuleVersion.decode(raw)
     rule = record.definition
     text = storable(print_rule(rule.to_message()))
-    return [(rule.kind.value, rule.scope, text, *origin_columns(record.origin))]
+    offered_to = None if record.offered_to is None else " ".join(record.offered_to)
+    return [(rule.kind.value, rule.scope, text, offered_to, *origin_columns(record.origin))]
 
 
 def _rule_inputs(_key: Values, raw: bytes) -> list[Values]:

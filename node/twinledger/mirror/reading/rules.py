@@ -70,6 +70,7 @@ class RuleVersion:
         text: The rule, printed from the stored syntax tree.
         state: `active` if a member has accepted it, `added` if none has, or `disabled` if it was
             disabled everywhere or its member was removed.
+        offered_to: The other members that may accept it; None if it creates no twins, so all may.
         accepted_by: The members whose twins it binds, by name.
         authors: The identities that added it.
     """
@@ -81,6 +82,7 @@ class RuleVersion:
     twin_id: str | None
     text: str
     state: str
+    offered_to: tuple[str, ...] | None
     accepted_by: tuple[str, ...]
     authors: tuple[str, ...]
     height: int
@@ -251,6 +253,7 @@ def _version(row: Row[Any], acceptances: Sequence[Row[Any]] | None) -> RuleVersi
         twin_id=subject if sort == "twin" else None,
         text=row.text,
         state="disabled" if acceptances is None else "active" if members else "added",
+        offered_to=None if row.offered_to is None else tuple(row.offered_to.split()),
         accepted_by=members,
         authors=tuple(row.authors.split()),
         height=row.height,

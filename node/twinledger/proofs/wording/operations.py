@@ -279,6 +279,7 @@ def _expiry(message: Any) -> str:
 def _add_rule(message: rule_pb2.AddRule) -> Actions:
     rule = message.definition
     scope = name(rule.twin_id) if rule.twin_id else f"twins of the model {value(rule.model)}"
+    scope += f", offered to {names(message.offered_to)}" if message.offered_to else ""
     return [(Verb.ADD, f"version {message.version} of the rule {name(rule.name)} for {scope}")]
 
 

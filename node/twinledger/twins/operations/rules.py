@@ -6,16 +6,16 @@ from typing import Final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import OperationKind
+from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
+from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.change import encoded_origin
 from twinledger.twins.models import load_model
-from twinledger.twins.operations.guard import require_keeper
 from twinledger.twins.rules import records
-from twinledger.twins.rules.definitions import read_definition, rule_name
+from twinledger.twins.rules.definitions import Definition, read_definition, rule_name
 from twinledger.twins.rules.records import Acceptance, RuleHead
 from twinledger.v1 import rule_pb2
 
@@ -23,6 +23,8 @@ ACCEPTED_MAX: Final = 16
 """The rules that a member may accept for one model, and for one twin."""
 _BYTE_WORK: Final = 4
 """The cost of reading and storing a byte of the densest rule."""
+_OFFER_WORK: Final = 10
+"""The cost of checking and storing one member to which a rule is offered."""
 
 
 def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
@@ -34,11 +36,13 @@ def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -
     """Adds a version of a rule for the first author's member.
 
     Raises:
-        LedgerError: ACCESS_DENIED, INVALID_RULE, MODEL_NOT_FOUND or WRONG_RULE_VERSION.
+        LedgerError: ACCESS_DENIED, INVALID_RULE, MEMBER_NOT_FOUND, MODEL_NOT_FOUND or
+            WRONG_RULE_VERSION.
     """
     member = context.first_member
     context.require_admin(member)
     definition = read_definition(operation.definition)
+    offered_to = _read_offer(operation, definition, context)
     load_model(state, operation.definition.model)
     rule = f"{member}/{definition.name}"
     head = records.load_head(state, rule)
@@ -47,13 +51,32 @@ def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -
         raise LedgerError(Code.WRONG_RULE_VERSION, detail)
     name = records.version_name(rule, operation.version)
     state.put(records.rule_key(rule), RuleHead(operation.version, head.withdrawn).encode())
-    record = records.encode_version(definition, encoded_origin(context, None))
+    record = records.encode_version(definition, offered_to, encoded_origin(context, None))
     state.put(records.version_key(name), record)
     return Event(EventKind.RULE_ADDED, name, 0)
 
 
+def _read_offer(operation: rule_pb2.AddRule, definition: Definition, context: Context) -> list[str]:
+    """Returns the members to which a version is offered; INVALID_RULE or MEMBER_NOT_FOUND."""
+    if not operation.offered_to:
+        return []
+    if not definition.creates:  # a list would seem to keep the other members out
+        detail = "a rule that creates no twins takes no offer: every member may accept it"
+        raise LedgerError(Code.INVALID_RULE, detail)
+    if len(operation.offered_to) > MEMBERS_MAX:
+        raise LedgerError(Code.INVALID_RULE, f"it is offered to more than {MEMBERS_MAX} members")
+    offered_to = list(operation.offered_to)
+    members = {str(each.name) for each in context.agreed.members}
+    for member in offered_to:
+        if member not in members:  # else whoever joins under a mistyped name would have the offer
+            raise LedgerError(Code.MEMBER_NOT_FOUND, excerpt(member))
+    if offered_to != sorted(set(offered_to)):
+        raise LedgerError(Code.INVALID_RULE, "offered_to must be distinct and ascending")
+    return offered_to
+
+
 def _add_work(operation: rule_pb2.AddRule, _authors: int) -> int:
-    return _BYTE_WORK * operation.definition.ByteSize()
+    return _BYTE_WORK * operation.definition.ByteSize() + _OFFER_WORK * len(operation.offered_to)
 
 
 def _read_accept(message: rule_pb2.AcceptRule, _limits: Limits) -> rule_pb2.AcceptRule:
@@ -65,7 +88,8 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
     """Binds the twins of the first author's member by one version, in place of any other.
 
     Raises:
-        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN or TOO_MANY_ACCEPTED.
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED or
+            TOO_MANY_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
     context.require_admin(member)
@@ -75,10 +99,7 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
         raise LedgerError(Code.UNKNOWN_RULE, name)
     if operation.version <= records.load_head(state, rule).withdrawn:
         raise LedgerError(Code.RULE_WITHDRAWN, name)
-    if records.version_creates(raw):
-        # Else any member could make twins in the name of the rule's member, with any content.
-        owner = MemberName(rule.partition("/")[0])
-        require_keeper(context, owner, f"{name} creates twins for {owner}, so accepting it")
+    records.require_offered(name, records.offer_of_version(raw), member)
     scope = records.scope_of_version(raw)
     _end_acceptance(state, rule, member)
     accepted = records.load_binding(state, member, scope)

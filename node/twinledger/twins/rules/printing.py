@@ -228,3 +228,8 @@ def _timestamp(time_us: int) -> str:
     except OverflowError:
         return f"<timestamp of {time_us} us>"
     return f'timestamp("{moment.replace(tzinfo=None).isoformat()}Z")'
+
+
+def offer_text(offered_to: tuple[str, ...] | None) -> str:
+    """Returns the members that may accept a version, to follow the words "offered to"."""
+    return "every member" if offered_to is None else ", ".join(offered_to) or "no other member"

@@ -27,7 +27,7 @@ BINDINGS: Final[bytes] = b"accepted/"
 FIRED: Final[bytes] = b"fired/"
 
 _HEAD: Final = MapForm(latest=int, withdrawn=int)
-_VERSION: Final = MapForm(creates=bool, origin=dict, scope=str, tree=dict)
+_VERSION: Final = MapForm(creates=bool, offered_to=list, origin=dict, scope=str, tree=dict)
 """What an acceptance needs stands before the definition, and is read without decoding that."""
 _ACCEPTANCE: Final = MapForm(origin=dict, scope=str, version=int)
 _FIRED: Final = MapForm(salt=bytes, time_us=int)
@@ -62,16 +62,29 @@ class RuleHead:
 
 @dataclass(frozen=True, slots=True)
 class RuleVersion:
-    """One version of a rule, and the transaction that added it."""
+    """One version of a rule.
+
+    Attributes:
+        origin: The transaction that added it.
+        offered_to: The other members that may accept it; None if it creates no twins, so all may.
+    """
 
     definition: Definition
     origin: Origin
+    offered_to: tuple[str, ...] | None
 
     @staticmethod
     def decode(raw: bytes) -> RuleVersion:
         """Reads the record in the state, or raises DATA_DAMAGED."""
-        _, origin, scope, tree = split_leaf(_VERSION, raw)
-        return RuleVersion(definition_from_canonical(scope, tree), Origin.read(origin))
+        creates, members, origin, scope, tree = split_leaf(_VERSION, raw)
+        offered_to = _member_names(members) if creates else None
+        return RuleVersion(definition_from_canonical(scope, tree), Origin.read(origin), offered_to)
+
+
+def _member_names(members: list[object]) -> tuple[str, ...]:
+    if any(type(each) is not str for each in members):
+        raise LedgerError(Code.DATA_DAMAGED, "the members to which a rule is offered")
+    return tuple(str(each) for each in members)
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,22 +144,35 @@ def load_head(state: StateView, rule: str) -> RuleHead:
     return RuleHead(0, 0) if raw is None else RuleHead.decode(raw)
 
 
-def encode_version(definition: Definition, origin: bytes) -> bytes:
+def encode_version(definition: Definition, offered_to: list[str], origin: bytes) -> bytes:
     """Returns the record of a version. `origin` is encoded."""
     creates, scope = encode(definition.creates), encode(definition.scope)
-    return _VERSION.join(creates, origin, scope, encode(definition.to_canonical()))
+    members, tree = encode([*offered_to]), encode(definition.to_canonical())
+    return _VERSION.join(creates, members, origin, scope, tree)
 
 
 def scope_of_version(raw: bytes) -> str:
     """Returns the scope in the record of a version, or raises DATA_DAMAGED."""
-    scope: str = take_out_of_leaf(_VERSION, raw, 2)[0]
+    scope: str = take_out_of_leaf(_VERSION, raw, 3)[0]
     return scope
 
 
-def version_creates(raw: bytes) -> bool:
-    """Returns whether the version in a record creates twins, or raises DATA_DAMAGED."""
-    creates: bool = take_out_of_leaf(_VERSION, raw, 0)[0]
-    return creates
+def offer_of_version(raw: bytes) -> tuple[str, ...] | None:
+    """Returns `RuleVersion.offered_to` from the record of a version, or raises DATA_DAMAGED."""
+    if not take_out_of_leaf(_VERSION, raw, 0)[0]:
+        return None
+    return _member_names(take_out_of_leaf(_VERSION, raw, 1)[0])
+
+
+def require_offered(name: str, offered_to: tuple[str, ...] | None, member: str) -> None:
+    """Raises RULE_NOT_OFFERED unless a member may accept the version of this name.
+
+    Else any member could make twins in the name of the rule's member, with any content.
+    """
+    owner = name.partition("/")[0]
+    if offered_to is not None and member != owner and member not in offered_to:
+        detail = f"ask {owner} for a version like {name} that is offered to {member}"
+        raise LedgerError(Code.RULE_NOT_OFFERED, detail)
 
 
 def encode_acceptance(version: int, scope: str, origin: bytes) -> bytes:

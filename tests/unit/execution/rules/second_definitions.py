@@ -139,7 +139,11 @@ class RuleOperations(Transaction):
         need(m.version == head["latest"] + 1)
         self.put(f"rule/{rule}", head | {"latest": m.version})
         creates = any(action["kind"] == "create" for action in tree["actions"])
-        record = {"creates": creates, "origin": origin, "scope": scope, "tree": tree}
+        offer = list(m.offered_to)
+        need(creates or not offer)
+        need(offer == sorted(each for each in self.agreed["members"] if each in offer))
+        record = {"creates": creates, "offered_to": offer, "origin": origin}
+        record |= {"scope": scope, "tree": tree}
         self.put(f"rule-version/{rule}@{m.version}", record)
         return ["RULE_ADDED", f"{rule}@{m.version}", 0]
 
@@ -147,7 +151,7 @@ class RuleOperations(Transaction):
         member, version = self.administered(), f"{m.rule}@{m.version}"
         record = get(self.state, f"rule-version/{version}")
         need(record and m.version > get(self.state, f"rule/{m.rule}")["withdrawn"])
-        need(not record["creates"] or self.speaks(m.rule.split("/")[0], 1, 2))
+        need(not record["creates"] or member in (m.rule.split("/")[0], *record["offered_to"]))
         self.remove_acceptance(m.rule, member)
         key = f"accepted/{member}/{record['scope']}"
         others = get(self.state, key) or []

@@ -3,15 +3,16 @@
 import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain
-from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired, reported
+from tests.unit.execution.ruling import MODEL, adopt, definition, fired, reported
 from tests.unit.execution.test_second_implementation import Both
 from tests.unit.ledger.wire import create, put_rule, relate, retire, set_, unrelate, update
 from tests.unit.twins.models.build import model, prop
-from twinledger.client.operations import register_model
+from twinledger.client.operations import accept_rule, add_rule, register_model
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.reading import twins
 
 LOW, HIGH = update("pump", set_("x", -1)), update("pump", set_("x", 1))
+ORDERING = definition('when x < 0 then create "Order" related by concerns')
 READ, WRITE, RELATE = Permission.READ, Permission.WRITE, Permission.RELATE
 
 
@@ -22,13 +23,36 @@ def chain() -> Chain:
     return chain
 
 
-def test_nobody_is_given_twins_by_a_rule_without_having_signed_its_acceptance(chain: Chain):
-    add, accept = adopted(definition('when x < 0 then create "Order" related by concerns'))
-    assert chain.submit(add, accept).committed
+@pytest.mark.parametrize(
+    ("offered_to", "outcome"),
+    [
+        (["maker", "utility"], "COMMITTED"),
+        (["utility", "maker"], "INVALID_RULE"),
+        (["maker", "maker"], "INVALID_RULE"),
+        (["maker"] * 100, "INVALID_RULE"),
+        (["ghost"], "MEMBER_NOT_FOUND"),
+        (["é\n" * 500], "MEMBER_NOT_FOUND"),
+    ],
+)
+def test_an_offer_names_distinct_members_in_order(chain: Chain, offered_to, outcome):
+    add = add_rule(ORDERING)
+    add.add_rule.offered_to.extend(offered_to)
+    assert chain.outcome(add) == outcome
+
+
+def test_a_rule_that_everybody_may_accept_cannot_seem_to_be_for_some(chain: Chain):
+    assert chain.outcome(add_rule(definition("require true"), offer_to=["maker"])) == "INVALID_RULE"
+
+
+def test_nobody_is_given_twins_by_a_member_to_which_it_has_not_offered_its_rule(chain: Chain):
+    first, second, third = (accept_rule("utility/rule", number) for number in (1, 2, 3))
+    offers = add_rule(ORDERING, 2, offer_to=["utility"]), add_rule(ORDERING, 3, offer_to=["maker"])
+    assert chain.submit(add_rule(ORDERING), *offers, first).committed
     bait = create("bait", set_("x", 1), model=MODEL), put_rule("bait", "member:utility", READ)
     assert chain.outcome(*bait, by=[MAKER]) == "COMMITTED"
-    assert chain.outcome(accept, by=[MAKER]) == "ACCESS_DENIED"
-    assert chain.outcome(accept, by=[MAKER, UTILITY]) == "COMMITTED"
+    assert chain.outcome(first, by=[MAKER]) == "RULE_NOT_OFFERED"
+    assert chain.outcome(second, by=[MAKER, UTILITY]) == "RULE_NOT_OFFERED"
+    assert chain.outcome(third, by=[MAKER]) == "COMMITTED"
     chain.submit(update("bait", set_("x", -1)), by=[MAKER])
     assert [twin.owner for twin in twins(chain.state, "rule-")] == ["utility"]
 

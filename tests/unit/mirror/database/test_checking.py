@@ -42,7 +42,7 @@ TAMPERED = {
     "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),
     "twin_rules": ("INSERT INTO twin_rules VALUES ('a/b', 1, 0)", "a/b"),
     "rule_versions": (
-        f"INSERT INTO rule_versions VALUES ('a/b', 1, 'when', 'twin/x', '', {ORIGIN})",
+        f"INSERT INTO rule_versions VALUES ('a/b', 1, 'when', 'twin/x', '', NULL, {ORIGIN})",
         "a/b 1",
     ),
     "rule_inputs": ("INSERT INTO rule_inputs VALUES ('a/b', 1, 'reported/x')", "a/b 1 reported/x"),

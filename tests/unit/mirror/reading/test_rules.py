@@ -47,7 +47,7 @@ def mirrored(request):
         mirrored.run(op.disable_rule("maker/never", everywhere=True), by=[MAKER])
         mirrored.run(
             *adopted(definition(COLD, "cold")),
-            op.add_rule(definition("require true", "cold"), 2),
+            op.add_rule(definition(COLD, "cold"), 2, offer_to=["maker"]),
             *adopted(definition("derive share = 6 / parts", "share")),
         )
         for twin_id in "abc":
@@ -77,6 +77,8 @@ def test_rules_are_listed_with_their_versions_states_and_acceptances(mirrored):
         ("utility/cold@2", "added", ()),
         ("utility/cold@1", "active", ("utility",)),
     ]
+    assert [each.offered_to for each in first.items[1].versions] == [("maker",), ()]
+    assert first.items[0].versions[0].offered_to is None
     (share,) = ask(mirrored, GUEST, rules.page, after=first.next).items
     assert share == ask(mirrored, GUEST, rules.get, "utility/share")
     assert "derive reported.share = 6 / reported.parts" in share.versions[0].text

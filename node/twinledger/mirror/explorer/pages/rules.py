@@ -17,6 +17,7 @@ from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVe
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule
+from twinledger.twins.rules.printing import offer_text
 
 _PAGE: Final = 25
 _FIRINGS_PAGE: Final = 10
@@ -156,7 +157,11 @@ def _about(version: RuleVersion) -> None:
         with elements.fact("applies to"):
             _scope(version)
         elements.facts(
-            {"accepted by": _standing(version), "added by": words.authors(version.authors)}
+            {
+                "offered to": offer_text(version.offered_to),
+                "accepted by": _standing(version),
+                "added by": words.authors(version.authors),
+            }
         )
         with elements.fact("added on"):
             elements.link(words.moment(version.block_time_us), f"/blocks/{version.height}")
