@@ -46,7 +46,9 @@ def fill(message: Any, choice: int) -> None:
         if field != members[choice % len(members)]:
             continue
         target = getattr(message, field.name)
-        if field.message_type:
+        if field.message_type == message.DESCRIPTOR:  # an expression's arguments
+            target.add(call="now")
+        elif field.message_type:
             fill(target.add() if field.is_repeated else target, choice)
         elif field.is_repeated:
             target.append(SAMPLES.get(field.type, 1))
