@@ -88,10 +88,13 @@ class Update(NamedTuple):
     effect_id: bytes = b""
 
 
+@dataclass(init=False, slots=True)
 class AuthorWork:
     """The work of the transactions that one first author has in a block, and of their rules."""
 
-    __slots__ = ("author", "own", "rules")
+    author: IdentityRecord
+    own: int
+    rules: int
 
     def __init__(self, author: IdentityRecord, own: int = 0, rules: int = 0) -> None:
         self.author = author

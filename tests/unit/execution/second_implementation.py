@@ -505,6 +505,13 @@ def are_changes(changes: Sequence[Any], limits: dict[str, int]) -> bool:
     )
 
 
+def levels_of(m: Any) -> int:
+    """How deep messages nest in this one, which counts as the first."""
+    fields = [(field, value) for field, value in m.ListFields() if field.message_type]
+    inner = [each for field, value in fields for each in (value if field.is_repeated else [value])]
+    return 1 + max(map(levels_of, inner), default=0)
+
+
 def is_migration(m: Any, limits: dict[str, int]) -> bool:
     forms = (
         f"(reported|desired)(/{SEGMENT}){{1,16}}",
@@ -653,6 +660,7 @@ TEXTS: Final = (
 )
 """Fields that have one form in all operations; some operations have no others to check."""
 WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
+    "add_rule": lambda m, _: levels_of(m.definition) <= 48,
     "create_twin": lambda m, limits: (
         all(change.HasField("set") for change in m.changes) and are_changes(m.changes, limits)
     ),

@@ -128,12 +128,30 @@ OTHER_COLUMNS = {
 }
 
 
-def with_columns(columns: bytes) -> bytes:
-    """A transaction that records one batch with these bytes after its name."""
+def with_operation(operation: bytes) -> bytes:
     body = TransactionBody.FromString(SignedTransaction.FromString(HONEST).body)
     del body.operations[:]
-    operation = sized(8, sized(1, b"pump-7") + sized(4, sized(1, b"t") + columns))
     return signed_anew(body.SerializeToString() + sized(5, operation))
+
+
+def with_columns(columns: bytes) -> bytes:
+    """A transaction that records one batch with these bytes after its name."""
+    return with_operation(sized(8, sized(1, b"pump-7") + sized(4, sized(1, b"t") + columns)))
+
+
+def with_nested_rule(levels: int, *, in_literal: bool = False) -> bytes:
+    """A transaction that adds a rule with so many levels of messages, its definition included."""
+    inner = b""
+    for level in range(levels, 2, -1):  # a literal is a Value, then lists and Values in turn
+        inner = sized((1 if level % 2 else 8) if in_literal else 5, inner)
+    return with_operation(sized(80, sized(1, sized(4, inner))))
+
+
+@pytest.mark.parametrize("in_literal", [False, True])
+def test_a_rule_is_malformed_long_before_it_nests_too_deeply_for_any_parser(in_literal: bool):
+    """Else it would use up its id on nodes whose parser reads it, and not on the others."""
+    raws = {levels: with_nested_rule(levels, in_literal=in_literal) for levels in range(40, 110)}
+    assert [levels for levels, raw in raws.items() if well_formed(raw)] == [*range(40, 49)]
 
 
 def test_a_column_has_one_form():

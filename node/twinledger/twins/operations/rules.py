@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
+
+from google.protobuf.message import Message
 
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import OperationKind
@@ -21,6 +24,9 @@ from twinledger.v1 import rule_pb2
 
 ACCEPTED_MAX: Final = 16
 """The rules that a member may accept for one model, and for one twin."""
+_LEVELS_MAX: Final = 48
+"""More than any well-formed rule has. Parsers of protobuf give up at about 100, but not all at the
+same depth, so whatever comes near must be malformed for those that can read it too."""
 _BYTE_WORK: Final = 4
 """The cost of reading and storing a byte of the densest rule."""
 _OFFER_WORK: Final = 10
@@ -28,8 +34,19 @@ _OFFER_WORK: Final = 10
 
 
 def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
-    """Checks nothing: that is too slow to be done for a transaction that nobody may have signed."""
+    """Checks only the nesting: the rest is too slow for a transaction that may be unsigned."""
+    level: list[Message] = [message.definition]
+    for _ in range(_LEVELS_MAX):
+        level = [inner for outer in level for inner in _messages_in(outer)]
+    if level:
+        raise LedgerError(Code.INVALID_RULE, f"its messages nest more than {_LEVELS_MAX} deep")
     return message
+
+
+def _messages_in(message: Message) -> Iterator[Message]:
+    for field, value in message.ListFields():
+        if field.message_type is not None:
+            yield from value if field.is_repeated else (value,)
 
 
 def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -> Event:
