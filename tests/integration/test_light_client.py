@@ -16,8 +16,9 @@ from twinledger.client import operations as op
 from twinledger.client.reading import proven_records, whole_twins
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer, operation_messages
+from twinledger.ledger.transaction import Signer
 from twinledger.queries.trace import Direction
+from twinledger.queries.updates import transaction_updates
 
 Item = TypeVar("Item")
 
@@ -146,10 +147,10 @@ def test_a_history_decodes_a_transaction_once_however_many_updates_it_made(world
     async def work(ledger: Ledger) -> None:
         counting = [op.update_twin("counter", increment={"n": 1}) for _ in range(30)]
         await ledger.submit(op.create_twin("counter"), *counting)
-        with patch.object(proven_records, "operation_messages", wraps=operation_messages) as decode:
+        with patch.object(proven_records, "transaction_updates", wraps=transaction_updates) as read:
             updates = await all_of(ledger.twins.history("counter"))
         assert [each.operation_index for each in updates] == list(range(31))
-        assert decode.call_count == 1
+        assert read.call_count == 1
 
     world.run(work)
 

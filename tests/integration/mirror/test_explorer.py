@@ -163,7 +163,7 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,250")
     expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
-    expect(card(page, "History")).to_contain_text("admin of utility added a rule")
+    expect(card(page, "History")).to_contain_text("admin of utility added an access rule")
     assert card(page, "Values").bounding_box()["y"] < card(page, "History").bounding_box()["y"]
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
