@@ -1,11 +1,13 @@
 """A mirror follows its node through outages, gaps, lost files and recoveries."""
 
+import asyncio
 import copy
 import logging
 import os
 import shutil
 import threading
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -25,6 +27,7 @@ from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following import intake, link
 from twinledger.mirror.following.backlog import Backlog
+from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.progress import Phase
 from twinledger.v1.mirror_service_pb2 import StreamCertifiedBlocksResponse
 
@@ -252,3 +255,22 @@ def test_it_learns_its_nodes_new_certificate_and_saves_it(tmp_path: Path):
         assert Profile.load(profile).nodes != before
         with mirror:
             mirror.reaches(create(node, "c"))
+
+
+def test_it_stops_even_if_its_node_fails_at_that_very_moment(
+    node: SingleNode, monkeypatch: pytest.MonkeyPatch
+):
+    """gRPC and task groups then raise the failure in place of the cancellation."""
+    runs: list[BlockIntake] = []
+
+    async def fail_when_cancelled(intake: BlockIntake) -> None:
+        runs.append(intake)
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        raise ExceptionGroup("", [LedgerError(Code.STOPPING)])
+
+    monkeypatch.setattr(BlockIntake, "run", fail_when_cancelled)
+    with mirror_of(node) as mirror:
+        mirror.until(lambda _: runs)
+    assert mirror.task.cancelled()
+    assert len(runs) == 1

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
+from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.ledger import Ledger
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
@@ -47,6 +48,7 @@ class Follower:
         self._tracker = Tracker()
         self._store = Store(database, self.chain_id, self._tracker.note_position)
         self._ledger: Ledger | None = None
+        self._is_stopping = False
 
     @property
     def progress(self) -> Progress:
@@ -91,9 +93,26 @@ class Follower:
         Raises:
             LedgerError: MIRROR_NOT_ALLOWED if the node refuses the identity from the start.
         """
+        following = asyncio.create_task(self._follow())
+        try:
+            await asyncio.shield(following)
+        finally:
+            self._is_stopping = True
+            await cancel_and_wait(following)
+
+    def _end_if_stopping(self) -> None:
+        """Raises the cancellation that gRPC or a task group swallows if a call fails just then.
+
+        The task's own count of cancellations does not tell: before Python 3.13 groups leave theirs.
+        """
+        if self._is_stopping:
+            raise asyncio.CancelledError
+
+    async def _follow(self) -> NoReturn:
         try:
             async with asyncio.TaskGroup() as lingering:
                 while True:
+                    self._end_if_stopping()
                     await self._use_node(lingering)
                     await self._pause()
                     with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
@@ -141,6 +160,7 @@ class Follower:
 
     def _fail(self, raised: Exception) -> None:
         """Records a failure; raises it if the mirror must not go on."""
+        self._end_if_stopping()
         error = _first_of(raised)
         if error.code is Code.ACCESS_DENIED:
             error = LedgerError(Code.MIRROR_NOT_ALLOWED, self.identity)
