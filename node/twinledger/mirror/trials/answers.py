@@ -42,7 +42,7 @@ class RuleCheck:
 
 
 class Verdict(StrEnum):
-    """What a rule would have done after one transaction."""
+    """The outcome that a rule would have had after one transaction."""
 
     FIRED = "fired"
     FAILED = "failed"
@@ -74,7 +74,7 @@ class TrialOutcome:
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """What a rule would have done in a period, which goes by the readings' own times.
+    """The outcomes of a rule in a period, which goes by the readings' own times.
 
     Attributes:
         text: The rule as it would be stored.

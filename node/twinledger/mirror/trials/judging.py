@@ -33,7 +33,7 @@ _NEW_ID: Final = "x" * 12
 
 
 class Judgement(NamedTuple):
-    """What a rule would have done, with the operations that it planned or its reason."""
+    """An outcome of a rule, with the operations that it planned or its reason."""
 
     verdict: Verdict
     operations: Sequence[Operation] = ()

@@ -28,7 +28,7 @@ FIRED: Final[bytes] = b"fired/"
 
 _HEAD: Final = MapForm(latest=int, withdrawn=int)
 _VERSION: Final = MapForm(creates=bool, offered_to=list, origin=dict, scope=str, tree=dict)
-"""What an acceptance needs stands before the definition, and is read without decoding that."""
+"""The fields that an acceptance needs precede the definition, so that need not be decoded."""
 _ACCEPTANCE: Final = MapForm(origin=dict, scope=str, version=int)
 _FIRED: Final = MapForm(salt=bytes, time_us=int)
 
