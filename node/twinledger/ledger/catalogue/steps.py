@@ -40,6 +40,13 @@ class Step(Enum):
     SHOW_MODEL = "model show MODEL --profile PROFILE"
     GRANT_ACCESS = "access grant TWIN SUBJECT PERMISSION --path PATH --profile PROFILE"
 
+    LIST_FILES = "twin files TWIN --profile PROFILE"
+    SHARE_CONTENT = "twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE"
+    UNSHARE_CONTENT = "twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE"
+    ERASE_CONTENT = "twin erase TWIN CONTENT_NAME --profile PROFILE"
+    CONTENT_STATUS = "content status TWIN CONTENT_NAME --profile PROFILE"
+    AWAIT_CONTENT = "content status TWIN CONTENT_NAME --wait --profile PROFILE"
+
     ADD_RULE = "rule add RULE_FILE --profile PROFILE"
     ACCEPT_RULE = "rule accept RULE --profile PROFILE"
     LIST_RULES = "rule list --profile PROFILE"
