@@ -12,7 +12,7 @@ from twinledger.ledger.catalogue.admission import ADMISSION
 from twinledger.ledger.catalogue.callers import CALLERS
 from twinledger.ledger.catalogue.client import CLIENT
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.commands import COMMANDS
+from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
 from twinledger.ledger.catalogue.identities import IDENTITIES
@@ -24,7 +24,7 @@ from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.recovery import RECOVERY
 from twinledger.ledger.catalogue.rules import RULES
 from twinledger.ledger.catalogue.transaction import TRANSACTION
-from twinledger.ledger.catalogue.twins import SERIES, TWINS
+from twinledger.ledger.catalogue.twins import COMMANDS, SERIES, TWINS
 
 SECTIONS: dict[str, dict[Code, Entry]] = {
     "The transaction": TRANSACTION,
@@ -34,6 +34,8 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Series": SERIES,
     "Commands": COMMANDS,
     "Rules": RULES,
+    "Private values and files": CONTENT,
+    "Holders of private values and files": HOLDERS,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
     "Recovery": RECOVERY,

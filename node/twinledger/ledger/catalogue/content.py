@@ -1,0 +1,122 @@
+"""Errors about private values and files: of their operations, and of the nodes that hold them."""
+
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.catalogue.entry import (
+    DENIED,
+    DOWN,
+    EXISTS,
+    FULL,
+    INVALID,
+    LOST,
+    MISSING,
+    STATE,
+    Entry,
+)
+
+CONTENT: dict[Code, Entry] = {
+    Code.BAD_CONTENT: Entry(
+        "The private value or file is not allowed",
+        "A private value has at most 64 KiB and a file at most 16 GiB. Its path begins with"
+        " reported/, desired/ or file/.",
+        INVALID,
+    ),
+    Code.CONTENT_NOT_FOUND: Entry(
+        "The twin has no such private value or file",
+        "Check the name; reading the twin lists what it has.",
+        MISSING,
+    ),
+    Code.CONTENT_ERASED: Entry(
+        "The private value or file has been erased",
+        "It cannot be brought back; the twin's history says who erased it and when. Set or attach"
+        " a new one if it is needed.",
+        STATE,
+    ),
+    Code.CONTENT_REPEATED: Entry(
+        "This version of the private value or file is in the ledger already",
+        "To store the same bytes as a new version, set or attach them again.",
+        EXISTS,
+    ),
+    Code.NOT_A_READER: Entry(
+        "This identity is not among the readers of the private value or file",
+        "Ask its owner to share it with you. A new reader gets the newest version and later ones.",
+        DENIED,
+    ),
+    Code.READERS_DIFFER: Entry(
+        "The private value or file has other readers than those that you named",
+        "Name no readers to keep the present ones, or change them first by sharing or unsharing.",
+        STATE,
+    ),
+    Code.BAD_READERS: Entry(
+        "The readers are not allowed",
+        "Name 1 to 32 members or identities that exist, such as member:maker, each once. What"
+        " everyone may read is an ordinary property.",
+        INVALID,
+    ),
+    Code.READER_LEFT: Entry(
+        "The reader's member is not in the consortium any more",
+        "Leave that reader out. It gets nothing new, and nobody can make it delete what it has.",
+        STATE,
+    ),
+    Code.PROPERTY_IS_PRIVATE: Entry(
+        "The property is private, and cannot be changed in public",
+        "Set it for its readers, erase it, or use another name. Every member can see a value that"
+        " was sent in a transaction, even a refused one.",
+        STATE,
+    ),
+    Code.PROPERTY_IS_PUBLIC: Entry(
+        "The property is public, and cannot be private as well",
+        "Use another name, or delete the public property first. Its old values stay in the"
+        " history for every member.",
+        STATE,
+    ),
+    Code.TOO_MUCH_CONTENT: Entry(
+        "The twin has too many private values and files, or one of them too many holders",
+        "Use a name again, or use another twin. Erased ones count too.",
+        STATE,
+    ),
+}
+
+HOLDERS: dict[Code, Entry] = {
+    Code.CONTENT_MISMATCH: Entry(
+        "The bytes are not those that the ledger vouches for",
+        "Do not use them. If a node sent them, tell its operator and ask another holder; if they"
+        " are from a file, check that it is the right one and has not changed.",
+        LOST,
+    ),
+    Code.CONTENT_UNAVAILABLE: Entry(
+        "No holder can deliver the private value or file now",
+        "Try again later. The status of the content says which members have it.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.CONTENT_LOST: Entry(
+        "No member of the consortium has the private value or file any more",
+        "Ask whoever kept a copy to set or attach it again.",
+        LOST,
+    ),
+    Code.HOLDER_REFUSED: Entry(
+        "Too few holders stored the private value or file, so nothing was changed",
+        "Try again when they can take it, or accept a single copy for now with --copies 1.",
+        STATE,
+        waiting_helps=True,
+    ),
+    Code.CONTENT_QUOTA: Entry(
+        "The node holds as much from this member as its operator allows",
+        "Erase private values or files that are not needed, or ask the operator to raise the"
+        " quota.",
+        FULL,
+    ),
+    Code.CONTENT_DISK_FULL: Entry(
+        "The node has no room for more private values and files",
+        "Its operator must free or add disk space. The rest of the ledger goes on.",
+        FULL,
+        waiting_helps=True,
+    ),
+    Code.CONTENT_DAMAGED: Entry(
+        "The node's copy of a private value or file is damaged",
+        "Try again later: the node fetches it from another holder. Its operator should check the"
+        " disk.",
+        LOST,
+        waiting_helps=True,
+    ),
+}
