@@ -96,8 +96,8 @@ class AccessRule(google.protobuf.message.Message):
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     path: builtins.str
     """The part of the twin that it covers, including everything below: empty for the whole twin;
-    reported, desired, telemetry, command or event, followed by segments of the name of a property,
-    series, command or event; or relationship, followed by a name and a target.
+    reported, desired, telemetry, command, event or file, followed by segments of the name of a
+    property, series, command, event or file; or relationship, followed by a name and a target.
     """
     subject: builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or

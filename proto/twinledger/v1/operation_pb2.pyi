@@ -11,6 +11,7 @@ import google.protobuf.internal.enum_type_wrapper
 import google.protobuf.message
 import sys
 import twinledger.v1.access_pb2
+import twinledger.v1.content_pb2
 import twinledger.v1.governance_pb2
 import twinledger.v1.model_pb2
 import twinledger.v1.rule_pb2
@@ -98,6 +99,9 @@ class Operation(google.protobuf.message.Message):
     SEND_COMMAND_FIELD_NUMBER: builtins.int
     ANSWER_COMMAND_FIELD_NUMBER: builtins.int
     RAISE_EVENT_FIELD_NUMBER: builtins.int
+    PUT_CONTENT_FIELD_NUMBER: builtins.int
+    SHARE_CONTENT_FIELD_NUMBER: builtins.int
+    ERASE_CONTENT_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
     ROTATE_KEY_FIELD_NUMBER: builtins.int
@@ -158,6 +162,18 @@ class Operation(google.protobuf.message.Message):
     @property
     def raise_event(self) -> global___RaiseEvent:
         """Adds an event to a twin's history."""
+
+    @property
+    def put_content(self) -> twinledger.v1.content_pb2.PutContent:
+        """Sets a private property or attaches a file."""
+
+    @property
+    def share_content(self) -> twinledger.v1.content_pb2.ShareContent:
+        """Changes who may read a private property or a file."""
+
+    @property
+    def erase_content(self) -> twinledger.v1.content_pb2.EraseContent:
+        """Erases a private property or a file at every holder."""
 
     @property
     def admit_identity(self) -> global___AdmitIdentity:
@@ -241,6 +257,9 @@ class Operation(google.protobuf.message.Message):
         send_command: global___SendCommand | None = ...,
         answer_command: global___AnswerCommand | None = ...,
         raise_event: global___RaiseEvent | None = ...,
+        put_content: twinledger.v1.content_pb2.PutContent | None = ...,
+        share_content: twinledger.v1.content_pb2.ShareContent | None = ...,
+        erase_content: twinledger.v1.content_pb2.EraseContent | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
         rotate_key: global___RotateKey | None = ...,
@@ -259,9 +278,9 @@ class Operation(google.protobuf.message.Message):
         accept_rule: twinledger.v1.rule_pb2.AcceptRule | None = ...,
         disable_rule: twinledger.v1.rule_pb2.DisableRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule"] | None: ...
 
 global___Operation = Operation
 

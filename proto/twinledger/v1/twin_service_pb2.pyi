@@ -315,6 +315,91 @@ class Command(google.protobuf.message.Message):
 global___Command = Command
 
 @typing.final
+class ContentRecord(google.protobuf.message.Message):
+    """The ledger's record of a private property or a file. Its bytes are with its holders."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    PATH_FIELD_NUMBER: builtins.int
+    NUMBER_FIELD_NUMBER: builtins.int
+    COMMITMENT_FIELD_NUMBER: builtins.int
+    ORIGIN_FIELD_NUMBER: builtins.int
+    READERS_FIELD_NUMBER: builtins.int
+    PROVIDER_FIELD_NUMBER: builtins.int
+    HOLDERS_FIELD_NUMBER: builtins.int
+    ERASED_THROUGH_FIELD_NUMBER: builtins.int
+    ERASURE_FIELD_NUMBER: builtins.int
+    path: builtins.str
+    """reported/PATH, desired/PATH or file/PATH."""
+    number: builtins.int
+    """The version that the newest PutContent gave the twin."""
+    commitment: builtins.bytes
+    """The commitment of that version, 32 bytes."""
+    provider: builtins.str
+    """The member that first put it, or first put it again after an erasure."""
+    erased_through: builtins.int
+    """The version that the last erasure gave the twin; 0 if there was none. Lower numbers are erased."""
+    @property
+    def origin(self) -> global___Origin:
+        """Where that version came from."""
+
+    @property
+    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The subjects that may read it, ascending. None once it is erased."""
+
+    @property
+    def holders(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ContentHolder]:
+        """The members that hold or held it, ordered by name."""
+
+    @property
+    def erasure(self) -> global___Origin:
+        """Where the last erasure came from; absent if there was none."""
+
+    def __init__(
+        self,
+        *,
+        path: builtins.str = ...,
+        number: builtins.int = ...,
+        commitment: builtins.bytes = ...,
+        origin: global___Origin | None = ...,
+        readers: collections.abc.Iterable[builtins.str] | None = ...,
+        provider: builtins.str = ...,
+        holders: collections.abc.Iterable[global___ContentHolder] | None = ...,
+        erased_through: builtins.int = ...,
+        erasure: global___Origin | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["erasure", b"erasure", "origin", b"origin"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["commitment", b"commitment", "erased_through", b"erased_through", "erasure", b"erasure", "holders", b"holders", "number", b"number", "origin", b"origin", "path", b"path", "provider", b"provider", "readers", b"readers"]) -> None: ...
+
+global___ContentRecord = ContentRecord
+
+@typing.final
+class ContentHolder(google.protobuf.message.Message):
+    """A member that holds or held content."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MEMBER_FIELD_NUMBER: builtins.int
+    SINCE_FIELD_NUMBER: builtins.int
+    ASKED_FIELD_NUMBER: builtins.int
+    member: builtins.str
+    """The member."""
+    since: builtins.int
+    """The lowest number that it may hold; 0 if it may hold none."""
+    asked: builtins.int
+    """The twin's version when it was last asked to destroy its copies; 0 if it never was."""
+    def __init__(
+        self,
+        *,
+        member: builtins.str = ...,
+        since: builtins.int = ...,
+        asked: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["asked", b"asked", "member", b"member", "since", b"since"]) -> None: ...
+
+global___ContentHolder = ContentHolder
+
+@typing.final
 class Twin(google.protobuf.message.Message):
     """A twin."""
 
@@ -331,6 +416,7 @@ class Twin(google.protobuf.message.Message):
     RELATIONSHIPS_FIELD_NUMBER: builtins.int
     SERIES_FIELD_NUMBER: builtins.int
     COMMANDS_FIELD_NUMBER: builtins.int
+    CONTENTS_FIELD_NUMBER: builtins.int
     PARTIAL_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """Its id."""
@@ -364,6 +450,10 @@ class Twin(google.protobuf.message.Message):
     def commands(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Command]:
         """Its newest requests, ordered by number."""
 
+    @property
+    def contents(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ContentRecord]:
+        """Its private properties and files, erased ones included, ordered by path."""
+
     def __init__(
         self,
         *,
@@ -378,9 +468,10 @@ class Twin(google.protobuf.message.Message):
         relationships: collections.abc.Iterable[global___Relationship] | None = ...,
         series: collections.abc.Iterable[global___Series] | None = ...,
         commands: collections.abc.Iterable[global___Command] | None = ...,
+        contents: collections.abc.Iterable[global___ContentRecord] | None = ...,
         partial: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commands", b"commands", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["commands", b"commands", "contents", b"contents", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
 
 global___Twin = Twin
 
