@@ -1,15 +1,26 @@
 """The node's own settings: one TOML file, checked before anything is opened."""
 
+import os
 import tomllib
 from pathlib import Path
 from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field, RootModel, StringConstraints, ValidationError
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    NonNegativeInt,
+    RootModel,
+    StringConstraints,
+    ValidationError,
+)
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.chain.store import KEPT_HEIGHTS
+from twinledger.storage.content.room import MARGIN_BYTES, QUOTA_BYTES
+from twinledger.storage.content.store import ContentStore
 
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 
@@ -84,6 +95,20 @@ class StorageSection(_Section):
     """The budget for the records that the newest blocks changed, for mirrors; 0 keeps none."""
 
 
+class ContentSection(_Section):
+    """Where private properties and files are kept, and how much room they may take."""
+
+    folder: Path = Path("content")
+    keys_folder: Path = Path("content-keys")
+    """The key of each item. An erasure cannot reach a copy of this folder, so never make one."""
+    quota_mib: int = Field(default=QUOTA_BYTES >> 20, ge=0)
+    """The most that this node keeps for the authors of one member."""
+    quotas_mib: dict[str, NonNegativeInt] = {}
+    """Other quotas for some members, by name."""
+    margin_mib: int = Field(default=MARGIN_BYTES >> 20, ge=0)
+    """The free space that content leaves, beyond `storage.min_free_mib`."""
+
+
 class ConsensusSection(_Section):
     """The timing of consensus: the length of a tick, and heartbeats and elections in ticks."""
 
@@ -125,10 +150,23 @@ class Configuration(_Section):
     transport: TransportSection = TransportSection()
     pool: PoolSection = PoolSection()
     storage: StorageSection = StorageSection()
+    content: ContentSection = ContentSection()
     consensus: ConsensusSection = ConsensusSection()
     heads: HeadsSection = HeadsSection()
     peers: PeersSection = PeersSection()
     log: LogSection = LogSection()
+
+    def content_store(self, chain_id: bytes) -> ContentStore:
+        """Returns the content store that these settings describe. It touches no file yet."""
+        content = self.content
+        return ContentStore(
+            chain_id,
+            content.folder,
+            content.keys_folder,
+            quota_bytes=content.quota_mib << 20,
+            quotas={member: mib << 20 for member, mib in content.quotas_mib.items()},
+            min_free_bytes=(self.storage.min_free_mib + content.margin_mib) << 20,
+        )
 
 
 def load(path: Path) -> Configuration:
@@ -151,7 +189,23 @@ def load(path: Path) -> Configuration:
             Code.CONFIG_INVALID,
             f"{path}: consensus.election_ticks must be greater than consensus.heartbeat_ticks",
         )
-    return _with_absolute_paths(configuration, path.resolve().parent)
+    configuration = _with_absolute_paths(configuration, path.resolve().parent)
+    _require_content_apart(configuration, path)
+    return configuration
+
+
+def _require_content_apart(configuration: Configuration, path: Path) -> None:
+    """Refuses folders for content that copies of the data or of the content would include."""
+    own = {
+        "content.keys_folder": configuration.content.keys_folder,
+        "content.folder": configuration.content.folder,
+    }
+    others = {"node.data_dir": configuration.node.data_dir}
+    for name, folder in own.items():
+        for other_name, other in (own | others).items():
+            inside = Path(os.path.realpath(folder)).is_relative_to(os.path.realpath(other))
+            if inside and name != other_name:
+                raise LedgerError(Code.CONFIG_INVALID, f"{path}: {name} lies within {other_name}")
 
 
 def _sentences(error: ValidationError) -> str:
@@ -173,4 +227,10 @@ def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configur
         }
     )
     keys = KeysSection(folder=folder / configuration.keys.folder)
-    return configuration.model_copy(update={"node": node, "keys": keys})
+    content = configuration.content.model_copy(
+        update={
+            "folder": folder / configuration.content.folder,
+            "keys_folder": folder / configuration.content.keys_folder,
+        }
+    )
+    return configuration.model_copy(update={"node": node, "keys": keys, "content": content})

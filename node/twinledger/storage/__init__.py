@@ -13,5 +13,7 @@ call be repeated.
 Read in this order; each folder imports only those before it: ``disk`` (LevelDB, files, errors),
 ``log`` (the replicated log), ``chain`` (blocks, state, trees, indexes), ``heads`` (signed and
 certified heads), ``snapshots`` (whole states, for other nodes) and ``folder`` (the data folder,
-which opens all stores). ``docs/operations/storage.md`` describes it for operators.
+which opens all stores). ``content`` (private properties and files) stands apart: it lies outside
+the data folder, and its faults stop nothing.
+``docs/operations/storage.md`` describes it for operators.
 """
