@@ -90,6 +90,8 @@ from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
 from twinledger.twins.commands import Command as Command
+from twinledger.twins.content.records import Content as Content
+from twinledger.twins.content.records import Holder as Holder
 from twinledger.twins.models.records import ModelRecord as ModelRecord
 from twinledger.twins.range_totals import Totals as Totals
 from twinledger.twins.records import Action as Action

@@ -27,6 +27,7 @@ from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import (
     access_pb2,
+    content_pb2,
     governance_pb2,
     model_pb2,
     operation_pb2,
@@ -322,6 +323,62 @@ def raise_event(twin_id: str, name: str, value: Value = None) -> Operation:
     if value is not None:
         event.value.CopyFrom(_value(value, "value"))
     return Operation(raise_event=event)
+
+
+@checked
+def put_content(
+    twin_id: str,
+    path: str,
+    commitment: bytes,
+    readers: Iterable[str],
+    *,
+    erased_through: Count = 0,
+    expected_version: Count | None = None,
+    observed_at: Time | None = None,
+) -> Operation:
+    """Commits to a private value or a file, whose bytes must be staged at its holders already.
+
+    `path` begins with `reported/`, `desired/` or `file/`; `erased_through` is that of its record.
+    """
+    return Operation(
+        put_content=content_pb2.PutContent(
+            twin_id=twin_id,
+            path=path,
+            commitment=commitment,
+            readers=sorted(set(readers)),
+            erased_through=erased_through,
+            expected_version=expected_version,
+            observed_at_us=stated_microseconds(observed_at),
+        )
+    )
+
+
+@checked
+def share_content(
+    twin_id: str,
+    path: str,
+    *,
+    add: Iterable[str] = (),
+    remove: Iterable[str] = (),
+    expected_version: Count | None = None,
+) -> Operation:
+    """Adds and removes readers of the private property or file at a path like `reported/price`."""
+    return Operation(
+        share_content=content_pb2.ShareContent(
+            twin_id=twin_id,
+            path=path,
+            add=sorted(set(add)),
+            remove=sorted(set(remove)),
+            expected_version=expected_version,
+        )
+    )
+
+
+@checked
+def erase_content(twin_id: str, path: str, *, expected_version: Count | None = None) -> Operation:
+    """Asks every holder to destroy every version of the private property or file at a path."""
+    erase = content_pb2.EraseContent(twin_id=twin_id, path=path, expected_version=expected_version)
+    return Operation(erase_content=erase)
 
 
 @checked

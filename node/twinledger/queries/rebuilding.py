@@ -20,6 +20,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.untrusted import quoted
+from twinledger.twins.content.records import CONTENT_VERSIONS
 from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
@@ -33,6 +34,8 @@ from twinledger.v1.operation_pb2 import Operation
 
 _LENIENT: Final = Consortium("", (), WIDEST_LIMITS)
 _OF_ONE_TWIN: Final = (Readers.TWIN_READERS, Readers.TWIN_ADMINISTRATORS, Readers.PATH_READERS)
+_GROWING: Final = (TOTALS, CONTENT_VERSIONS)
+"""The records that are no part of a twin, and become more without a bound."""
 _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 """The fields of a twin's record that an update may change."""
 
@@ -91,8 +94,7 @@ class ByBlockTime:
         if twin is not None and twin.version != update.version - 1:
             draft.put(twin_key(self._twin_id), replace(twin, version=update.version - 1).encode())
         operation.kind.apply(draft, operation.value, _context(update))
-        # Totals are no part of a twin, and grow with every hour.
-        changes = {key: raw for key, raw in draft.changes.items() if not key.startswith(TOTALS)}
+        changes = {key: raw for key, raw in draft.changes.items() if not key.startswith(_GROWING)}
         _merge(self._records, changes)
         _merge(self._tallies, draft.tallies)
         return {key: raw for key, raw in changes.items() if leaf_position(key, Code.INTERNAL)}

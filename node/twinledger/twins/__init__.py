@@ -8,7 +8,8 @@ Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``read
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
 doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (their sums),
-``commands`` (requests to devices), ``models/`` (the types of twins), ``operations/``,
+``commands`` (requests to devices), ``content/`` (private properties and files), ``models/`` (the
+types of twins), ``operations/``,
 ``visibility`` (what one identity may read), ``rules/`` (rules that act by themselves) and
 ``effects`` (the operations that those generate).
 """

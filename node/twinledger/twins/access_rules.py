@@ -29,6 +29,7 @@ RELATIONSHIPS = "relationship"
 TELEMETRY = "telemetry"
 COMMANDS = "command"
 EVENTS = "event"
+FILES = "file"
 
 
 class Permission(IntFlag):
@@ -187,6 +188,7 @@ _TOPS: dict[str, _Top] = {
     TELEMETRY: _Top(names.path, Permission.WRITE),
     COMMANDS: _Top(names.path, Permission.WRITE | Permission.COMMAND),
     EVENTS: _Top(names.path, Permission.WRITE),
+    FILES: _Top(names.path, Permission.WRITE),
 }
 
 

@@ -44,12 +44,14 @@ from twinledger.consortium.storing import (
 )
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MapForm
+from twinledger.ledger.content.reference import content_path
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
 from twinledger.twins import commands, tallies
+from twinledger.twins.content import records as contents
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import (
@@ -110,12 +112,14 @@ class StateKind:
         indexes: The indexes derived from its records.
         count: Adds a record, given its key and value, to the tallies when a snapshot is installed.
             None if the kind's operations keep no tallies.
+        outside_policy: The beginning of a leaf's key that its path in access rules does not have.
     """
 
     prefix: bytes
     readers: Readers
     indexes: tuple[StateIndex, ...] = ()
     count: Callable[[StateDraft, bytes, bytes], None] | None = None
+    outside_policy: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -227,6 +231,8 @@ def _state_leaf(
 
 INCOMING: Final = StateIndex("incoming relationship", b"i", _incoming_keys)
 """TARGET/NAME/SOURCE for every relationship: finds the relationships that point to a twin."""
+HELD: Final = StateIndex("held content", b"H", contents.held_keys)
+"""MEMBER/ID/PATH for every present and former holder: finds the paths that concern a node."""
 
 PROPERTY: Final = TwinLeafKind(
     prefix=PROPERTIES,
@@ -268,6 +274,18 @@ COMMAND: Final = TwinLeafKind(
     form=commands.COMMAND_FORM,
     read=commands.Command.read,
     check_name=commands.name_and_number,
+)
+CONTENT: Final = TwinLeafKind(
+    prefix=contents.CONTENTS,
+    readers=Readers.PATH_READERS,
+    name="content",
+    plural="contents",
+    form=contents.CONTENT_FORM,
+    read=contents.Content.read,
+    check_name=lambda path: content_path(path, PATH_DEPTH_MAX),
+    indexes=(HELD,),
+    count=lambda state, key, _: tallies.add_content(state, key),
+    outside_policy="content/",
 )
 
 TABLE = KindTable(
@@ -311,6 +329,13 @@ TABLE = KindTable(
         decode=lambda _, raw: PeriodRecord.decode(raw),
         part=_series_of_totals,
         proves_gaps=True,
+    ),
+    CONTENT,
+    StateLeafKind(
+        prefix=contents.CONTENT_VERSIONS,
+        readers=Readers.PATH_READERS,
+        decode=lambda _, raw: contents.ContentVersion.decode(raw),
+        part=contents.part_of_version,
     ),
     _state_leaf(rules.RULES, Readers.EVERYONE, rules.RuleHead.decode),
     _state_leaf(rules.VERSIONS, Readers.EVERYONE, rules.RuleVersion.decode),

@@ -10,6 +10,8 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``relationship/ID/NAME``: those of one name, also without a model, since a twin may get one;
 * ``relationship/ID/NAME/``: the sum of their targets' ids, each read as a big-endian number. While
   there is only one, this is its target, which rules need to know;
+* ``content/ID``, ``content/ID/PATH``: the private properties and files of a twin, and those at or
+  below a path of at least two segments;
 * ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
@@ -112,6 +114,36 @@ def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
 def add_series(state: StateDraft, key: bytes) -> int:
     """Counts a new series, given its state key, and returns how many its twin has."""
     return state.count(b"/".join(key.split(b"/")[:2]), 1)
+
+
+def add_content(state: StateDraft, key: bytes) -> None:
+    """Counts a new private property or file, given its state key. None is ever removed."""
+    for path in (b"/".join(key.split(b"/")[:2]), key, *_folders(key)):
+        state.count(path, 1)
+
+
+def content_count(state: CountedState, twin_id: TwinId) -> int:
+    """Returns how many private properties and files a twin has, erased ones included."""
+    return state.tally(f"content/{twin_id}".encode())
+
+
+def meets_content(state: CountedState, twin_id: TwinId, path: str) -> bool:
+    """Returns whether a private property or a file lies at, above or below a path with its top."""
+    key = f"content/{twin_id}/{path}".encode()
+    if state.tally(key):
+        return True
+    for folder in _folders(key):
+        if state.tally(folder):
+            return state.get(folder) is not None
+    return False
+
+
+def meets_property(state: CountedState, twin_id: TwinId, path: str) -> bool:
+    """Returns whether a public property lies at, above or below a path with its top."""
+    key = f"property/{twin_id}/{path}".encode()
+    return state.tally(key) > 0 or any(
+        state.get(each) is not None for each in (key, *_folders(key))
+    )
 
 
 def _folders(key: bytes) -> Iterator[bytes]:

@@ -102,7 +102,7 @@ class Visibility(Generic[State_co]):
             case Readers.TWIN_ADMINISTRATORS:
                 return self.knows(twin_id) and self.sees_rule(twin_id, WHOLE_TWIN, ())
             case Readers.PATH_READERS:
-                return self.reads(twin_id, leaf_key)
+                return self.reads(twin_id, leaf_key.removeprefix(kind.outside_policy))
 
     def reads_leaf(self, twin_id: TwinId, leaf_key: bytes) -> bool:
         """Returns whether the caller may read a key of a twin's tree; BAD_REQUEST if of no kind."""

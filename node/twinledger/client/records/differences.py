@@ -10,6 +10,7 @@ from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.commands import command_leaf_key
+from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.state_keys import series_leaf_key
 
 
@@ -31,7 +32,8 @@ class Difference:
         kind: Whether it was added, removed or changed.
         before: Its value in the first state; None if it was added. A relationship's is True; a
             series' is a map of its `count` and its latest sample's `time` and `value`; a request's
-            one of its `value` and, once it is answered, its `result` or `error`.
+            one of its `value` and, once it is answered, its `result` or `error`; that of
+            `content/PATH` one of its `commitment` and `readers`, or else of `erased_through`.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -108,3 +110,7 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         elif request.answered:
             content["result"] = request.result
         yield command_leaf_key(request.name, request.number), content
+    for record in twin.contents:
+        present: PropertyValue = {"commitment": record.commitment, "readers": [*record.readers]}
+        erased: PropertyValue = {"erased_through": record.erased_through}
+        yield content_leaf_key(record.path), erased if record.erased else present

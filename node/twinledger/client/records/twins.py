@@ -9,9 +9,10 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.names import IdentityName, MemberName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content, Holder
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.v1 import operation_pb2, twin_service_pb2
@@ -76,6 +77,24 @@ def _command(twin_id: str, message: twin_service_pb2.Command) -> Command:
     )
 
 
+def content_from_message(twin_id: str, message: twin_service_pb2.Content) -> Content:
+    """Converts the protobuf message of a private property's or a file's record."""
+    return Content(
+        twin_id=TwinId(twin_id),
+        path=message.path,
+        number=message.number,
+        commitment=message.commitment,
+        origin=origin_from_message(message.origin),
+        readers=tuple(message.readers),
+        provider=MemberName(message.provider),
+        holders=tuple(
+            Holder(MemberName(each.member), each.since, each.asked) for each in message.holders
+        ),
+        erased_through=message.erased_through,
+        erasure=origin_from_message(message.erasure) if message.HasField("erasure") else None,
+    )
+
+
 def _explain_missing(record: object, name: str) -> NoReturn:
     """Raises the error for a missing attribute; for one that a whole twin has, with advice."""
     text = f"{type(record).__name__!r} object has no attribute {name!r}"
@@ -117,6 +136,7 @@ class TwinSummary:
         relationships: Iterable[Relationship],
         series: Iterable[Series],
         commands: Iterable[Command],
+        contents: Iterable[Content] = (),
         *,
         partial: bool,
     ) -> "Twin":
@@ -128,6 +148,7 @@ class TwinSummary:
             relationships=tuple(relationships),
             series=tuple(series),
             commands=tuple(sorted(commands, key=lambda each: each.number)),
+            contents=tuple(sorted(contents, key=lambda each: each.path)),
             partial=partial,
         )
 
@@ -155,6 +176,7 @@ class Twin(TwinSummary):
         relationships: Outgoing, ordered by name and target.
         series: Its series of samples, ordered by name.
         commands: Its newest requests, open or not, ordered by number.
+        contents: The records of its private properties and files, erased ones too, by path.
         partial: Whether it has parts that this identity may not read.
     """
 
@@ -162,6 +184,7 @@ class Twin(TwinSummary):
     relationships: tuple[Relationship, ...]
     series: tuple[Series, ...] = ()
     commands: tuple[Command, ...] = ()
+    contents: tuple[Content, ...] = ()
     partial: bool = False
 
     @property
@@ -191,6 +214,7 @@ class Twin(TwinSummary):
             map(_relationship, message.relationships),
             map(_series, message.series),
             (_command(message.twin_id, each) for each in message.commands),
+            (content_from_message(message.twin_id, each) for each in message.contents),
             partial=message.partial,
         )
 

@@ -15,6 +15,7 @@ from twinledger.node.ordering.submission import Expired, Settled, SubmissionStat
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.state_kinds import twin_content
@@ -182,11 +183,27 @@ def _command_message(command: Command) -> twin_service_pb2.Command:
     )
 
 
+def content_message(content: Content) -> twin_service_pb2.Content:
+    """Renders the record of a private property or a file."""
+    return twin_service_pb2.Content(
+        path=content.path,
+        number=content.number,
+        commitment=content.commitment,
+        origin=origin_message(content.origin),
+        readers=content.readers,
+        provider=content.provider,
+        holders=[twin_service_pb2.ContentHolder(**asdict(each)) for each in content.holders],
+        erased_through=content.erased_through,
+        erasure=None if content.erasure is None else origin_message(content.erasure),
+    )
+
+
 _LEAF_MESSAGES: Final[dict[str, Callable[[Any], object]]] = {
     "properties": _property_message,
     "relationships": _relationship_message,
     "series": _series_message,
     "commands": _command_message,
+    "contents": content_message,
 }
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from twinledger.ledger.canonical import CanonicalValue, decode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.twins import state_kinds
@@ -27,18 +27,29 @@ def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
         LedgerError: PROOF_PROPERTY if its record is malformed.
     """
     origin, content = _record(leaf)
+    fields = {name: value_to_json(item) for name, item in content.items()}
+    if leaf.key.startswith(state_kinds.CONTENT.prefix):
+        fields |= _content_fields(leaf)
+    return {**_naming(leaf.key), **fields, "origin": _origin_json(origin)}
+
+
+def _content_fields(leaf: DisclosedLeaf) -> dict[str, Any]:
+    """Returns the fields of a private property or file as the SDK's record has them in JSON."""
+    with errors_as(Code.PROOF_PROPERTY):
+        [content] = state_kinds.twin_content("", [(leaf.key, leaf.record)])["contents"]
+    fields = record_to_json(content)
+    return {name: fields[name] for name in ("commitment", "erasure", "holders", "readers")}
+
+
+def _origin_json(origin: Origin) -> dict[str, Any]:
+    # Not record_to_json: that is slow, and every proven read passes here for each property.
     return {
-        **_naming(leaf.key),
-        **{name: value_to_json(item) for name, item in content.items()},
-        # Not record_to_json: that is slow, and every proven read passes here for each property.
-        "origin": {
             "transaction_id": origin.transaction_id.hex(),
             "authors": list(origin.authors),
             "observed_at_us": origin.observed_at_us,
             "block_time_us": origin.block_time_us,
             "height": origin.height,
             "index": origin.index,
-        },
     }
 
 
@@ -53,6 +64,8 @@ def _naming(leaf_key: bytes) -> dict[str, Any]:
         return {"name": name, "target": target}
     if kind is state_kinds.SERIES:
         return {"name": rest}
+    if kind is state_kinds.CONTENT:
+        return {"path": rest}
     if kind is state_kinds.COMMAND:
         with errors_as(Code.PROOF_PROPERTY):
             return dict(zip(("name", "number"), name_and_number(rest), strict=True))

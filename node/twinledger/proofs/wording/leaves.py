@@ -11,11 +11,13 @@ from twinledger.ledger.names import Section
 from twinledger.proofs.wording.operations import (
     answer_phrase,
     complete,
+    content_phrase,
     link_phrase,
     property_phrase,
+    readers_phrase,
     request_phrase,
 )
-from twinledger.proofs.wording.phrases import listing, moment, name, plural, value
+from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
 from twinledger.twins import state_kinds
 from twinledger.twins.commands import name_and_number
 
@@ -28,12 +30,14 @@ class LeafWords(NamedTuple):
         absent: Returns them for a missing leaf, given the twin's id and the leaf's key.
         counts_zero: Whether a twin without such leaves is said to have 0 of them.
         written: The words between a leaf's own sentence and the authors of its origin.
+        nouns: The words for one and for several, if they are not those of the kind.
     """
 
     present: Callable[[str, dict[str, Any]], str]
     absent: Callable[[str, str], str]
     counts_zero: bool = False
     written: str = "It was last written by"
+    nouns: tuple[str, str] | None = None
 
 
 def words_at(key: str) -> LeafWords:
@@ -44,7 +48,7 @@ def words_at(key: str) -> LeafWords:
 def count_leaves(twin: dict[str, Any]) -> str:
     """Returns `2 properties and 1 relationship` for a whole twin as JSON."""
     return listing(
-        plural(len(twin[kind.plural]), kind.name, kind.plural)
+        plural(len(twin[kind.plural]), *(LEAF_WORDS[kind.name].nouns or (kind.name, kind.plural)))
         for kind in state_kinds.TABLE.leaf_kinds
         if twin[kind.plural] or LEAF_WORDS[kind.name].counts_zero
     )
@@ -98,6 +102,19 @@ def _no_command(twin_id: str, key: str) -> str:
     return f"no {request} (a twin keeps only its newest requests)"
 
 
+def _content(twin_id: str, leaf: dict[str, Any]) -> str:
+    target = f"a record of {content_phrase(twin_id, leaf['path'])}"
+    if leaf["number"] < leaf["erased_through"]:
+        erasure = leaf["erasure"]
+        who, when = names(erasure["authors"]), moment(erasure["block_time_us"])
+        return f"{target}, which {who} erased on {when}"
+    return f"{target} (for {readers_phrase(leaf['readers'])})"
+
+
+def _no_content(twin_id: str, key: str) -> str:
+    return f"no record of {content_phrase(twin_id, key.partition('/')[2])}"
+
+
 LEAF_WORDS: Final = {
     "property": LeafWords(_property, _no_property, counts_zero=True),
     "relationship": LeafWords(_link, _no_link, counts_zero=True),
@@ -107,6 +124,12 @@ LEAF_WORDS: Final = {
         written="This does not show who recorded which sample. The last to add any was",
     ),
     "command": LeafWords(_command, _no_command),
+    "content": LeafWords(
+        _content,
+        _no_content,
+        written="The record alone does not show what it says. It was last written by",
+        nouns=("private property or file", "private properties or files"),
+    ),
 }
 """The words for each kind, by its `TwinLeafKind.name`."""
 

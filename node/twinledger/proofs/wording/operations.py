@@ -13,7 +13,7 @@ from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
-from twinledger.v1 import governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
+from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
@@ -25,11 +25,13 @@ class Verb(Enum):
     ADD = "added"
     ADMIT = "admitted"
     ANSWER = "answered"
+    ATTACH = "attached"
     CAST = "cast"
     CHANGE = "changed"
     CREATE = "created"
     DELETE = "deleted"
     DISABLE = "disabled"
+    ERASE = "erased"
     GIVE = "gave"
     MAKE = "made"
     MOVE = "moved"
@@ -44,6 +46,8 @@ class Verb(Enum):
     REVOKE = "revoked"
     SEND = "sent"
     SET = "set"
+    SHARE = "shared"
+    STOP = "stopped"
     SUBMIT = "submitted"
     TRANSFER = "transferred"
     WITHDRAW = "withdrew"
@@ -74,6 +78,20 @@ def describe(operation: operation_pb2.Operation, *, done: bool) -> str:
 def property_phrase(twin_id: str, path: str, *, desired: bool) -> str:
     """Returns `pump-7's flow`, or `the desired value of pump-7's flow`."""
     return f"{'the desired value of ' if desired else ''}{name(twin_id)}'s {name(path)}"
+
+
+def content_phrase(twin_id: str, path: str) -> str:
+    """Returns `pump-7's private price`, or `pump-7's file manual.pdf`."""
+    top, _, rest = path.partition("/")
+    kinds = {"reported": "private", "desired": "private desired", "file": "file"}
+    if top not in kinds:
+        raise LedgerError(Code.BAD_PATH)
+    return f"{name(twin_id)}'s {kinds[top]} {name(rest)}"
+
+
+def readers_phrase(readers: Iterable[str]) -> str:
+    """Returns `the company maker and every device of utility`."""
+    return listing([subject_phrase(each) for each in readers] or ["nobody"])
 
 
 def link_phrase(source_id: str, relationship: str, target_id: str) -> str:
@@ -208,6 +226,25 @@ def _raise(message: operation_pb2.RaiseEvent) -> Actions:
 def _optional_value(message: Any, field: str) -> CanonicalValue:
     content = optional(message, field)
     return None if content is None else values.from_wire(content, _ANY_DEPTH)
+
+
+# Private properties and files.
+
+
+def _put_content(message: content_pb2.PutContent) -> Actions:
+    verb = Verb.ATTACH if message.path.startswith("file/") else Verb.SET
+    target = content_phrase(message.twin_id, message.path)
+    return [(verb, f"{target} (for {readers_phrase(message.readers)})")]
+
+
+def _share_content(message: content_pb2.ShareContent) -> Actions:
+    target = content_phrase(message.twin_id, message.path)
+    actions = []
+    if message.add or not message.remove:
+        actions.append((Verb.SHARE, f"{target} with {readers_phrase(message.add)}"))
+    if message.remove:
+        actions.append((Verb.STOP, f"sharing {target} with {readers_phrase(message.remove)}"))
+    return actions
 
 
 # Policies.
@@ -380,6 +417,9 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "send_command": _send,
     "answer_command": _answer,
     "raise_event": _raise,
+    "put_content": _put_content,
+    "share_content": _share_content,
+    "erase_content": lambda message: [(Verb.ERASE, content_phrase(message.twin_id, message.path))],
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,

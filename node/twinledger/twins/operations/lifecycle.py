@@ -186,7 +186,7 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
-            GUARDED_PART, MODEL_VIOLATION or TOO_MANY_PROPERTIES.
+            GUARDED_PART, MODEL_VIOLATION, PROPERTY_IS_PRIVATE or TOO_MANY_PROPERTIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -303,8 +303,8 @@ def _apply_changes(
     """Applies the changes in order and returns by how many the twin's properties grew.
 
     Raises:
-        LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW or
-            MODEL_VIOLATION.
+        LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
+            PROPERTY_IS_PRIVATE or MODEL_VIOLATION.
     """
     twin_id = guard.twin.twin_id
     origin = encoded_origin(context, observed_at_us)
@@ -314,6 +314,8 @@ def _apply_changes(
         offer_interpreter_lock()
         key = state_keys.property_key(twin_id, change.section, change.path)
         previous = state.get(key)
+        if previous is None:
+            _require_public(state, guard, change)
         if change.kind is Action.DELETE:
             if previous is None:
                 raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} has no {change.label}")
@@ -331,6 +333,18 @@ def _apply_changes(
         salt = leaf_salt(context.salt, context.operation_index, change.rule_path.encode())
         state.put(key, encode_property(value, origin, salt))
     return grown
+
+
+def _require_public(state: StateDraft, guard: Guard, change: Change) -> None:
+    """Raises PROPERTY_IS_PRIVATE if a private property, even an erased one, takes the path."""
+    twin = guard.twin
+    if (
+        twin.version > 0
+        and tallies.content_count(state, twin.twin_id) > 0
+        and tallies.meets_content(state, twin.twin_id, change.rule_path)
+    ):
+        detail = f"a private property lies at, above or below {guard.part(change.rule_path)}"
+        raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
 
 def _count_new_property(state: StateDraft, guard: Guard, change: Change, key: bytes) -> None:

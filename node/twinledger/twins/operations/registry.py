@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.twins.operations import (
     commands,
+    content,
     events,
     lifecycle,
     migration,
@@ -73,6 +74,7 @@ def _register_all() -> dict[str, Kind]:
             *telemetry.KINDS,
             *commands.KINDS,
             *events.KINDS,
+            *content.KINDS,
         ],
         consortium_kinds=[
             *identities.KINDS,
