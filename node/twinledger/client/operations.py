@@ -332,8 +332,8 @@ def put_content(
     commitment: bytes,
     readers: Iterable[str],
     *,
-    erased_through: Count = 0,
-    expected_version: Count | None = None,
+    erased_through: int = 0,
+    expected_version: int | None = None,
     observed_at: Time | None = None,
 ) -> Operation:
     """Commits to a private value or a file, whose bytes must be staged at its holders already.
@@ -360,7 +360,7 @@ def share_content(
     *,
     add: Iterable[str] = (),
     remove: Iterable[str] = (),
-    expected_version: Count | None = None,
+    expected_version: int | None = None,
 ) -> Operation:
     """Adds and removes readers of the private property or file at a path like `reported/price`."""
     return Operation(
@@ -375,7 +375,7 @@ def share_content(
 
 
 @checked
-def erase_content(twin_id: str, path: str, *, expected_version: Count | None = None) -> Operation:
+def erase_content(twin_id: str, path: str, *, expected_version: int | None = None) -> Operation:
     """Asks every holder to destroy every version of the private property or file at a path."""
     erase = content_pb2.EraseContent(twin_id=twin_id, path=path, expected_version=expected_version)
     return Operation(erase_content=erase)

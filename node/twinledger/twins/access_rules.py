@@ -14,6 +14,7 @@ from typing import Any, NewType
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger import names
+from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
@@ -29,7 +30,6 @@ RELATIONSHIPS = "relationship"
 TELEMETRY = "telemetry"
 COMMANDS = "command"
 EVENTS = "event"
-FILES = "file"
 
 
 class Permission(IntFlag):
@@ -188,7 +188,7 @@ _TOPS: dict[str, _Top] = {
     TELEMETRY: _Top(names.path, Permission.WRITE),
     COMMANDS: _Top(names.path, Permission.WRITE | Permission.COMMAND),
     EVENTS: _Top(names.path, Permission.WRITE),
-    FILES: _Top(names.path, Permission.WRITE),
+    FILE: _Top(names.path, Permission.WRITE),
 }
 
 

@@ -9,7 +9,14 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import IdentityName, MemberName, PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.names import (
+    IdentityName,
+    MemberName,
+    PropertyPath,
+    RelationshipName,
+    Section,
+    TwinId,
+)
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
@@ -77,7 +84,7 @@ def _command(twin_id: str, message: twin_service_pb2.Command) -> Command:
     )
 
 
-def content_from_message(twin_id: str, message: twin_service_pb2.Content) -> Content:
+def content_from_message(twin_id: str, message: twin_service_pb2.ContentRecord) -> Content:
     """Converts the protobuf message of a private property's or a file's record."""
     return Content(
         twin_id=TwinId(twin_id),

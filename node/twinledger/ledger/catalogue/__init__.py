@@ -53,5 +53,5 @@ CATALOGUE: dict[Code, Entry] = {
 
 REJECTIONS: frozenset[Code] = frozenset(
     [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *RULES, *IDENTITIES, *GOVERNANCE]
-)
+).union(CONTENT)
 """The codes with which execution refuses a transaction because of its content."""

@@ -70,7 +70,7 @@ CONTENT: dict[Code, Entry] = {
         STATE,
     ),
     Code.TOO_MUCH_CONTENT: Entry(
-        "The twin has too many private values and files, or one of them too many holders",
+        "The twin has too many private values and files",
         "Use a name again, or use another twin. Erased ones count too.",
         STATE,
     ),

@@ -183,9 +183,9 @@ def _command_message(command: Command) -> twin_service_pb2.Command:
     )
 
 
-def content_message(content: Content) -> twin_service_pb2.Content:
+def content_message(content: Content) -> twin_service_pb2.ContentRecord:
     """Renders the record of a private property or a file."""
-    return twin_service_pb2.Content(
+    return twin_service_pb2.ContentRecord(
         path=content.path,
         number=content.number,
         commitment=content.commitment,

@@ -44,12 +44,12 @@ def _content_fields(leaf: DisclosedLeaf) -> dict[str, Any]:
 def _origin_json(origin: Origin) -> dict[str, Any]:
     # Not record_to_json: that is slow, and every proven read passes here for each property.
     return {
-            "transaction_id": origin.transaction_id.hex(),
-            "authors": list(origin.authors),
-            "observed_at_us": origin.observed_at_us,
-            "block_time_us": origin.block_time_us,
-            "height": origin.height,
-            "index": origin.index,
+        "transaction_id": origin.transaction_id.hex(),
+        "authors": list(origin.authors),
+        "observed_at_us": origin.observed_at_us,
+        "block_time_us": origin.block_time_us,
+        "height": origin.height,
+        "index": origin.index,
     }
 
 

@@ -10,6 +10,7 @@ from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import json_form, values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
@@ -232,7 +233,7 @@ def _optional_value(message: Any, field: str) -> CanonicalValue:
 
 
 def _put_content(message: content_pb2.PutContent) -> Actions:
-    verb = Verb.ATTACH if message.path.startswith("file/") else Verb.SET
+    verb = Verb.ATTACH if is_file(message.path) else Verb.SET
     target = content_phrase(message.twin_id, message.path)
     return [(verb, f"{target} (for {readers_phrase(message.readers)})")]
 

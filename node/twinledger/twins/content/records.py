@@ -26,7 +26,6 @@ CONTENT_VERSIONS: Final[bytes] = b"content-version/"
 
 PATHS_MAX: Final = 1_024
 """The paths with content that a twin may have, erased ones included."""
-READERS_MAX: Final = 32
 HOLDERS_MAX: Final = 64
 """The present and former holders that a path's record lists."""
 

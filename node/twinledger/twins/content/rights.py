@@ -6,11 +6,12 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, member_of
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import Permission, Subject, subjects_of
-from twinledger.twins.content.records import READERS_MAX, Content
+from twinledger.twins.content.records import Content
 
 
 def may_hold(content: Content, member: str, number: int) -> bool:

@@ -10,11 +10,17 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from twinledger.consortium.identities import find_identity
-from twinledger.consortium.members import Consortium, is_removed
+from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import optional
+from twinledger.consortium.storing import is_removed
 from twinledger.ledger import names
-from twinledger.ledger.content.reference import content_path
+from twinledger.ledger.content.reference import (
+    READERS_MAX,
+    checked_commitment,
+    content_path,
+    is_file,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import PropertyPath, Section, TwinId
@@ -22,12 +28,11 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import CountedState, StateDraft, StateView
 from twinledger.twins import tallies
 from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import FILES, Permission, Subject
+from twinledger.twins.access_rules import Permission, Subject
 from twinledger.twins.change import chained_salt, store_update
 from twinledger.twins.content.records import (
     HOLDERS_MAX,
     PATHS_MAX,
-    READERS_MAX,
     Content,
     ContentVersion,
     Holder,
@@ -47,7 +52,6 @@ _Message = TypeVar(
     "_Message", content_pb2.PutContent, content_pb2.ShareContent, content_pb2.EraseContent
 )
 
-_COMMITMENT_SIZE: Final = 32
 _READER_WORK: Final = 20
 """The cost of parsing a reader and of looking it up."""
 
@@ -68,14 +72,12 @@ class PutContent:
 def _read_put(message: content_pb2.PutContent, limits: Limits) -> PutContent:
     twin_id = names.twin_id(message.twin_id)
     path = content_path(message.path, limits.max_path_depth)
-    if len(message.commitment) != _COMMITMENT_SIZE:
-        raise LedgerError(Code.BAD_CONTENT, f"a commitment has {_COMMITMENT_SIZE} bytes")
     if not message.readers:
         raise LedgerError(Code.BAD_READERS, "none is named")
     return PutContent(
         twin_id,
         path,
-        message.commitment,
+        checked_commitment(message.commitment),
         read_readers(message.readers),
         message.erased_through,
         optional(message, "expected_version"),
@@ -141,8 +143,8 @@ def check_put(
     before = find_content(state, guard.twin.twin_id, path)
     if guard.replayed:
         return before
-    top, _, rest = path.partition("/")
-    if top != FILES:
+    if not is_file(path):
+        top, _, rest = path.partition("/")
         guard.require_no_guard_inside([path])  # nobody can tell whether the value is a map
         _check_model(state, guard, Section(top), PropertyPath(rest))
     if before is None:
