@@ -348,7 +348,7 @@ def put_content(
             readers=sorted(set(readers)),
             erased_through=erased_through,
             expected_version=expected_version,
-            observed_at_us=stated_microseconds(observed_at),
+            observed_at_us=None if observed_at is None else stated_microseconds(observed_at),
         )
     )
 

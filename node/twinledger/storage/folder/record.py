@@ -24,7 +24,7 @@ from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import damaged
 
-FORMAT: Final = 4
+FORMAT: Final = 5
 """Until release 1.0 it rises whenever execution or the stored records change."""
 _FIRST_LINE: Final = "twinledger data folder"
 
