@@ -28,6 +28,10 @@ BAD = {
     "an election that is over before a heartbeat": GOOD
     + "[consensus]\nelection_ticks = 3\nheartbeat_ticks = 3\n",
     "an unknown log level": GOOD + '[log]\nlevel = "loud"\n',
+    "content in the data folder": GOOD + '[content]\nfolder = "data/content"\n',
+    "its keys in the data folder": GOOD + '[content]\nkeys_folder = "other/../data/keys"\n',
+    "its keys with the content": GOOD + '[content]\nkeys_folder = "content"\n',
+    "a negative quota": GOOD + "[content]\nquotas_mib = { maker = -1 }\n",
 }
 
 
@@ -37,6 +41,13 @@ def test_paths_are_relative_to_the_file(tmp_path):
     configuration = load(path)
     assert configuration.node.data_dir == tmp_path / "data"
     assert configuration.node.genesis == tmp_path / "genesis.json"
+
+
+def test_the_content_store_gets_its_quotas_in_bytes(tmp_path):
+    path = tmp_path / "node.toml"
+    path.write_text(GOOD + "[content]\nquota_mib = 2\nquotas_mib = { maker = 3 }\n")
+    store = load(path).content_store(bytes(32))
+    assert (store.quota_of("utility"), store.quota_of("maker")) == (2 << 20, 3 << 20)
 
 
 @pytest.mark.parametrize("fault", BAD)

@@ -11,7 +11,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, json_option
+from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner
 from twinledger.ledger.json_form import record_to_json
 
@@ -32,20 +32,31 @@ _SCRATCH = click.option(
 
 @click.command(cls=ExampledCommand, example="twinledger node audit node/data")
 @click.argument("data_dir", type=DIRECTORY)
+@click.option(
+    "--config",
+    type=FILE,
+    help="The node's settings, which say where its private values and files are. "
+    "[default: node.toml beside DATA_DIR, if it names that folder]",
+)
 @_SCRATCH
 @json_option
 @click.pass_context
-def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
+def audit(
+    ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path | None, as_json: bool
+) -> None:
     """Checks a stopped node's data by replaying the ledger from its beginning.
 
     DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if every record
     is correct. Otherwise exits 65 and names the first wrong block by its number (height), and each
-    wrong record with its key and bytes.
+    wrong record with its key and bytes. It also names private values and files that are missing,
+    altered or should have been destroyed.
     """
     from twinledger.maintenance.auditing.audit import audit_folder
+    from twinledger.maintenance.auditing.content import settings_of
 
     with storage_errors(), _progress() as progress:
-        report = audit_folder(data_dir, scratch=scratch, progress=progress)
+        settings = settings_of(data_dir.resolve(), config)
+        report = audit_folder(data_dir, scratch=scratch, progress=progress, settings=settings)
     if as_json:
         print_json(_report_json(report))
     else:

@@ -8,6 +8,7 @@ The audit never writes to the folder, trusts a record just because it is readabl
 first fault, or loads a whole chain into memory.
 
 Read in this order: ``findings`` (the report), ``replay`` (executing the log into a scratch chain),
-``comparison`` and ``tolerance`` (two chains, record by record), ``heads`` (certificates), ``audit``
-(the whole procedure), then ``damage`` and ``drill``.
+``comparison`` and ``tolerance`` (two chains, record by record), ``heads`` (certificates),
+``content`` (private properties and files), ``audit`` (the whole procedure),
+then ``damage`` and ``drill``.
 """

@@ -20,10 +20,12 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.comparison import differences
+from twinledger.maintenance.auditing.content import ContentAudit
 from twinledger.maintenance.auditing.findings import Finding, Findings, Report
 from twinledger.maintenance.auditing.heads import certificate_faults, head_faults, mark_faults
 from twinledger.maintenance.auditing.replay import Replay, Retention
 from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
+from twinledger.node.configuration import Configuration
 from twinledger.storage.chain.changed_records import read_kept
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -61,6 +63,7 @@ def audit_folder(
     *,
     scratch: Path | None = None,
     progress: Progress | None = None,
+    settings: Configuration | None = None,
 ) -> Report:
     """Audits the folder of a stopped node, or a copy of one.
 
@@ -68,6 +71,7 @@ def audit_folder(
         folder: The data folder; nothing in it is changed.
         scratch: The working directory, with room for another chain; by default beside the folder.
         progress: Receives the progress, if the caller wants it.
+        settings: The node's settings. Without them its content cannot be found, and is left out.
 
     Raises:
         LedgerError: DATA_IN_USE, CONFIG_INVALID. Damage is reported, not raised.
@@ -76,7 +80,7 @@ def audit_folder(
     folder = folder.resolve()
     with held(folder), work_folder(folder, scratch) as work:
         copy_folder(folder, work / "data")
-        return _Audit(work / "data", work, progress).run()
+        return _Audit(work / "data", work, progress, settings).run()
 
 
 @dataclass(slots=True)
@@ -85,14 +89,17 @@ class _Audit:
     """A copy of the audited folder, which may be opened."""
     scratch: Path
     progress: Progress | None
+    settings: Configuration | None
     findings: Findings = field(default_factory=Findings)
     notes: list[str] = field(default_factory=list)
+    _node_id: str = ""
     _log_end: Position | None = None
     _first_snapshot: Manifest | None = None
 
     def run(self) -> Report:
         started = time.monotonic()
         record = self._file_content("folder", decode_folder)
+        self._node_id = record.node_id if record else ""
         self._file_content("boot", decode_boot)
         genesis = self._genesis(record)
         self._snapshots()
@@ -101,7 +108,7 @@ class _Audit:
             with ThreadPoolExecutor() as checks:
                 replay = self._stores(genesis, checks)
         return Report(
-            node_id=record.node_id if record else "",
+            node_id=self._node_id,
             chain_id=record.chain_id if record else b"",
             start=replay.start if replay else 0,
             height=replay.height if replay else 0,
@@ -190,6 +197,9 @@ class _Audit:
             if chain is not None:
                 self._compare(replay, chain, applied)
             self._heads(replay, applied if chain is not None else -1)
+            if replay.height >= applied:  # an older state would ask for what is rightly destroyed
+                content = ContentAudit(replay.chain, genesis.chain_id, self.findings, self.notes)
+                content.run(self._node_id, self.settings)
         finally:
             replay.close()
         return replay

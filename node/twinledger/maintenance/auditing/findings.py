@@ -14,7 +14,7 @@ class Finding:
 
     Attributes:
         height: The block that it belongs to; None if it belongs to none.
-        store: The file or store in the data folder, such as `chain`, `log` or `boot`.
+        store: The file or store in the data folder, such as `chain`, `log` or `boot`; or `content`.
         record: A description of the faulty record or file.
         problem: How it is wrong: the rest of a sentence, without a full stop.
         key: The record's key, if it is in a store.

@@ -1,0 +1,145 @@
+"""Compares a node's private properties and files with what the ledger says that it holds.
+
+Findings name twin, path and version, which are public, and nothing of the content itself.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from twinledger.consortium.members import load_consortium
+from twinledger.files import paths
+from twinledger.ledger.content.header import open_header
+from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.maintenance.auditing.findings import Finding, Findings
+from twinledger.node.configuration import Configuration, load
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.content.store import ContentStore, Listing
+from twinledger.twins.content.records import (
+    ContentVersion,
+    find_content,
+    find_version,
+    versions_prefix,
+)
+from twinledger.twins.content.rights import may_hold
+from twinledger.twins.state_kinds import HELD
+
+_SURPLUS: Final = "should have been destroyed"
+
+
+def settings_of(folder: Path, config: Path | None) -> Configuration | None:
+    """Returns the settings in `config`, or else those beside a data folder if they name it.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, only for `config`.
+    """
+    if config is not None:
+        return load(config)
+    beside = folder.parent / "node.toml"
+    try:
+        settings = load(beside) if paths.is_file(beside) else None
+    except LedgerError:
+        return None
+    return settings if settings and settings.node.data_dir.resolve() == folder.resolve() else None
+
+
+@dataclass(frozen=True, slots=True)
+class ContentAudit:
+    """Adds the faults of one node's content to an audit. It changes no file."""
+
+    chain: ChainReader
+    chain_id: bytes
+    findings: Findings
+    notes: list[str]
+
+    def run(self, node_id: str, settings: Configuration | None) -> None:
+        """Checks the content that the settings locate; without them, notes what is unchecked."""
+        nodes = load_consortium(self.chain).nodes
+        member = next((name for name, node in nodes if node.node_id == node_id), None)
+        if settings is None:
+            if member is not None and any(self._due(member)):
+                self.notes.append(
+                    "Private values and files were not checked, since they are not in the data "
+                    "folder. Name the node's settings with --config."
+                )
+            return
+        store = settings.content_store(self.chain_id)
+        try:
+            if member is not None:
+                self._check_due(store, member)
+                self._check_surplus(store, member)
+            elif any(store.all_items(tidy=False)):
+                self.notes.append(
+                    "The node is not on the ledger, but has private values or files, which no "
+                    "erasure reaches: docs/operations/content.md says how to destroy them."
+                )
+        except LedgerError as error:
+            self.findings.add(Finding(None, "content", "the folder", f"failed: {error.detail}"))
+
+    def _due(self, member: str) -> Iterator[tuple[Reference, int]]:
+        """Yields every version that the member should have, with its number."""
+        for key in self.chain.scan_index(HELD, f"{member}/".encode()):
+            twin_id, _, path = key.decode().partition("/")
+            content, prefix = (
+                find_content(self.chain, twin_id, path),
+                versions_prefix(twin_id, path),
+            )
+            for version_key, raw in self.chain.scan(prefix):
+                version = ContentVersion.decode(raw)
+                if content is not None and may_hold(content, member, version.number):
+                    commitment = bytes.fromhex(version_key[len(prefix) :].decode())
+                    reference = Reference(content.twin_id, path, version.author, commitment)
+                    yield reference, version.number
+
+    def _check_due(self, store: ContentStore, member: str) -> None:
+        count = 0
+        for reference, number in self._due(member):
+            count += 1
+            if problem := self._problem(store, reference):
+                self._report(f"version {number} of {reference}", problem)
+        if count:
+            self.notes.append(f"Versions of private values and files that were checked: {count:,}.")
+
+    def _problem(self, store: ContentStore, reference: Reference) -> str | None:
+        """Reads a version and checks it against its commitment, as its reader would."""
+        try:
+            item = store.open(reference)
+            if not item.complete:
+                return "is incomplete"
+            header = open_header(self.chain_id, reference, item.raw_header)
+            header.check_whole(item.read(index) for index in range(header.chunk_count))
+        except LedgerError as error:
+            if error.code is Code.CONTENT_UNAVAILABLE:
+                raise
+            return "is missing" if error.code is Code.CONTENT_NOT_FOUND else "is damaged or altered"
+        return None
+
+    def _check_surplus(self, store: ContentStore, member: str) -> None:
+        unknown = 0
+        for listing in store.all_items(tidy=False):
+            reference = listing.reference
+            content = find_content(self.chain, reference.twin_id, reference.path)
+            version = find_version(self.chain, reference)
+            if content is None:
+                unknown += 1
+            elif version is not None:
+                if not may_hold(content, member, version.number):
+                    self._report(f"version {version.number} of {reference}", _SURPLUS)
+            elif _staged_before(listing, content.erased_through):
+                self._report(f"a staged version of {reference}", _SURPLUS)
+            else:
+                unknown += 1
+        if unknown:
+            self.notes.append(
+                f"Private values and files that wait for their transaction: {unknown:,}. The node "
+                "destroys them if none comes."
+            )
+
+    def _report(self, record: str, problem: str) -> None:
+        self.findings.add(Finding(None, "content", record, problem))
+
+
+def _staged_before(listing: Listing, erased_through: int) -> bool:
+    return listing.staged is not None and listing.staged.erased_through < erased_through
