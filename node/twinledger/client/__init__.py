@@ -15,6 +15,7 @@ Read in this order:
 * ``records/``: the results that calls return.
 * ``connection/``: nodes, retries and errors.
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.
+* ``content/``: private properties and files, which go to and come from their holders only.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
 
 The public names are listed once, in ``__init__.pyi``. Each is imported on first use, because a node

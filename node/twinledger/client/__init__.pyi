@@ -33,6 +33,12 @@ from twinledger.client.records.chain import NodeRole as NodeRole
 from twinledger.client.records.chain import NodeStatus as NodeStatus
 from twinledger.client.records.chain import PeerStatus as PeerStatus
 from twinledger.client.records.consortium import ConsortiumState as ConsortiumState
+from twinledger.client.records.content import ContentStatus as ContentStatus
+from twinledger.client.records.content import HolderState as HolderState
+from twinledger.client.records.content import HolderStatus as HolderStatus
+from twinledger.client.records.content import OpenedContent as OpenedContent
+from twinledger.client.records.content import Phase as Phase
+from twinledger.client.records.content import Progress as Progress
 from twinledger.client.records.differences import Difference as Difference
 from twinledger.client.records.differences import DifferenceKind as DifferenceKind
 from twinledger.client.records.differences import TwinDiff as TwinDiff
@@ -71,6 +77,8 @@ from twinledger.credentials.identity import Identity as Identity
 from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
 from twinledger.ledger.canonical import Timestamp as Timestamp
+from twinledger.ledger.content.reference import Reference as Reference
+from twinledger.ledger.content.statement import Statement as Statement
 from twinledger.ledger.errors import Code as Code
 from twinledger.ledger.errors import LedgerError as LedgerError
 from twinledger.ledger.names import Section as Section

@@ -9,6 +9,8 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client.access import AccessControl
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.content.contents import Contents
+from twinledger.client.content.opening import Opener
 from twinledger.client.identities import Identities
 from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
@@ -40,7 +42,6 @@ from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
 from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.v1 import ledger_service_pb2
 
 WINDOW: Final = 1024
 """The default number of transactions that `submit_many` keeps in flight."""
@@ -52,6 +53,7 @@ class Ledger:
 
     Attributes:
         twins: Changes and reads twins.
+        content: Writes, reads, shares and erases private properties and files.
         models: Registers and reads the models of twins.
         rules: Adds, accepts and reads the rules that act by themselves.
         identities: Admits, revokes and lists identities.
@@ -64,7 +66,9 @@ class Ledger:
         self._sender = sender = Sender(session)
         self._reads = reads
         self._past = Past(session, reads)
-        self.twins: Twins = Twins(session, sender, reads, self._past)
+        self._opener = Opener(session, reads)
+        self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
+        self.content: Contents = Contents(session, sender, reads, self._opener)
         self.models: Models = Models(sender, reads)
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.identities: Identities = Identities(session, sender, reads)
@@ -312,14 +316,7 @@ class Ledger:
         A majority of the nodes confirms the height, so this needs a leader. Without it, reads see
         every write acknowledged to this client.
         """
-
-        async def attempt(node: RemoteNode, seconds: float) -> int:
-            request = ledger_service_pb2.GetReadHeightRequest()
-            height = (await node.ledger.GetReadHeight(request, timeout=seconds)).height
-            self._session.seen.claim(height, node.endpoint)
-            return height
-
-        return await self._session.ask(attempt, timeout_seconds)
+        return await self._session.linearize(timeout_seconds)
 
     async def catch_up(self) -> int:
         """Makes later reads see all that several members' nodes have executed; returns the height.
@@ -344,7 +341,8 @@ class Ledger:
             LedgerError: BAD_TWIN_ID for an id or a prefix that no twin can have, such as `pump-*`.
         """
         watched = [names.twin_id(each) for each in twin_ids]
-        return self._reads.watch(watched, names.twin_id_prefix(prefix), after)
+        updates = self._reads.watch(watched, names.twin_id_prefix(prefix), after)
+        return self._opener.updates(updates, is_endless=True)
 
     async def consortium(
         self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None

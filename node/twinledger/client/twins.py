@@ -8,6 +8,8 @@ from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, T
 from twinledger.client import commands, operations
 from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.connection.session import Session
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading.past import Moment, Past
@@ -51,11 +53,15 @@ class Twins:
     if the deadline passed first.
     """
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads, past: Past) -> None:
+    def __init__(
+        self, session: Session, sender: Sender, reads: Reads, past: Past, opener: Opener
+    ) -> None:
         self._session = session
         self._sender = sender
         self._reads = reads
         self._past = past
+        self._opener = opener
+        self._stager = Stager(session, reads, opener)
 
     async def create(
         self,
@@ -66,13 +72,29 @@ class Twins:
         set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         desired: Mapping[str, Value] | None = None,
         observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Creates a twin with reported (`set`) and `desired` properties, each keyed by path."""
+        """Creates a twin with reported (`set`) and `desired` properties, each keyed by path.
+
+        With `readers` they are private, as in `update`. They then follow in a second transaction,
+        whose receipt is returned; if that fails, the twin exists without them.
+        """
         operation = operations.create_twin(
             twin_id, changes, model=model, set=set, desired=desired, observed_at=observed_at
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        if readers is None:
+            self._opener.private.check(twin_id, operation.create_twin.changes)
+            return await self._sender.commit(operation, timeout_seconds)
+        sources = value_sources(operation.create_twin.changes, self._session.limits)
+        terms = Terms(
+            await self._stager.readers(readers), copies, None, observed_at, timeout_seconds
+        )
+        empty = operations.create_twin(twin_id, model=model, observed_at=observed_at)
+        await self._sender.commit(empty, timeout_seconds)
+        puts = await self._stager.stage(twin_id, sources, terms)
+        return await self._sender.commit_all(puts, timeout_seconds)
 
     async def update(
         self,
@@ -85,9 +107,18 @@ class Twins:
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Changes properties, all or none; `operations.update_twin` explains the arguments."""
+        """Changes properties, all or none; `operations.update_twin` explains the arguments.
+
+        With `readers`, even an empty list, it sets private properties, as `content.set` does.
+
+        Raises:
+            LedgerError: PROPERTY_IS_PRIVATE, before anything is sent, for a plain change of a
+                property that this client has seen to be private.
+        """
         operation = _update_twin(
             twin_id,
             changes,
@@ -98,7 +129,13 @@ class Twins:
             expected_version=expected_version,
             observed_at=observed_at,
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        if readers is None:
+            self._opener.private.check(twin_id, operation.update_twin.changes)
+            return await self._sender.commit(operation, timeout_seconds)
+        sources = value_sources(operation.update_twin.changes, self._session.limits)
+        terms = Terms(readers, copies, expected_version, observed_at, timeout_seconds)
+        puts = await self._stager.stage(twin_id, sources, terms)
+        return await self._sender.commit_all(puts, timeout_seconds)
 
     async def relate(
         self,
@@ -220,6 +257,7 @@ class Twins:
             LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
         """
         update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
+        self._opener.private.check(twin_id, update.update_twin.changes)
         migration = Migration(
             sender=self._sender,
             reads=self._reads,
@@ -333,6 +371,7 @@ class Twins:
         """Returns a twin, in a state no older than this client's last receipt, or as it was.
 
         Parts that this identity may not read today are omitted, and the twin is then `partial`.
+        Private values are fetched from their holders; `Twin.opened` says why one is missing.
         A state that nodes no longer keep is rebuilt from the proven history, which takes as long
         as reading that does; `timeout_seconds` does not limit it.
 
@@ -348,10 +387,12 @@ class Twins:
                 HISTORY_INCOMPLETE.
         """
         if device_time:
-            return await self._past.by_device_time(twin_id, at)
-        if at is not None:
-            return await self._past.by_block_time(twin_id, at, timeout_seconds)
-        return await self._reads.twin(twin_id, timeout_seconds)
+            twin = await self._past.by_device_time(twin_id, at)
+        elif at is not None:
+            twin = await self._past.by_block_time(twin_id, at, timeout_seconds)
+        else:
+            twin = await self._reads.twin(twin_id, timeout_seconds)
+        return await self._opener.twin(twin, timeout_seconds, is_past=device_time or at is not None)
 
     async def diff(
         self,
@@ -369,7 +410,8 @@ class Twins:
 
         async def state(at: Moment | None) -> Twin | None:
             if at is None and not device_time:  # a part that is left out would count as removed
-                return await self._reads.complete_twin(twin_id, timeout_seconds)
+                twin = await self._reads.complete_twin(twin_id, timeout_seconds)
+                return await self._opener.twin(twin, timeout_seconds, is_past=False)
             try:
                 return await self.get(
                     twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
@@ -396,7 +438,8 @@ class Twins:
         Twins are read as needed, each at its own height and at the cost of one `get`; `summaries`
         is much cheaper. Each twin is proven, but the completeness of the list is not.
         """
-        return whole_twins(self._reads, _list_request(prefix, owner, model, only_active, after))
+        request = _list_request(prefix, owner, model, only_active, after)
+        return self._opener.twins(whole_twins(self._reads, request))
 
     def summaries(
         self,
@@ -427,7 +470,7 @@ class Twins:
             after_version=after_version,
             page_size=PAGE_SIZE,
         )
-        return self._reads.history(request)
+        return self._opener.updates(self._reads.history(request), is_endless=False)
 
     async def samples(
         self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None

@@ -110,7 +110,8 @@ def methods(*owners: object) -> Iterator[Callable[..., Any]]:
 
 
 def calls_of(ledger: Ledger | SyncLedger) -> Iterator[Callable[..., Any]]:
-    return methods(ledger, ledger.twins, ledger.identities, ledger.access, ledger.node("utility-1"))
+    parts = (ledger.twins, ledger.content, ledger.identities, ledger.access)
+    return methods(ledger, *parts, ledger.node("utility-1"))
 
 
 def other_calls() -> Iterator[Callable[..., Any]]:
@@ -259,6 +260,8 @@ def test_a_change_of_a_twin_takes_the_arguments_of_its_operation(
 ) -> None:
     call = getattr(Ledger(connection, connection).twins, method)
     *shared, timeout = inspect.signature(call).parameters.values()
+    if method in ("create", "update"):  # these two can make their values private instead
+        assert [shared.pop().name, shared.pop().name] == ["copies", "readers"]
     assert shared == [*inspect.signature(builder).parameters.values()]
     assert timeout.name == "timeout_seconds"
 

@@ -5,7 +5,13 @@ thread may call. Iterators block in `next`.
 """
 # ruff: noqa: A002
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import (
+    Callable,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated, Self
@@ -17,6 +23,7 @@ from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
+from twinledger.client.content.contents import Contents
 from twinledger.client.identities import Identities
 from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.models import AddedModels, Document, Models
@@ -27,6 +34,7 @@ from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
@@ -41,17 +49,20 @@ from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
-from twinledger.client.wire import Value
+from twinledger.client.wire import PropertyValue, Value
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.rule_text import Checked
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -109,6 +120,8 @@ class SyncTwins:
         set: Mapping[str, Value] | None = None,
         desired: Mapping[str, Value] | None = None,
         observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Creates a twin with reported (`set`) and `desired` properties, each keyed by path.
@@ -123,6 +136,8 @@ class SyncTwins:
                 set=set,
                 desired=desired,
                 observed_at=observed_at,
+                readers=readers,
+                copies=copies,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -138,6 +153,8 @@ class SyncTwins:
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Changes properties, all or none; `operations.update_twin` explains the arguments.
@@ -154,6 +171,8 @@ class SyncTwins:
                 desired=desired,
                 expected_version=expected_version,
                 observed_at=observed_at,
+                readers=readers,
+                copies=copies,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -516,6 +535,327 @@ class SyncTwins:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+
+class SyncContents:
+    """`Contents`, blocking."""
+
+    def __init__(self, wrapped: Contents, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def set(
+        self,
+        twin_id: str,
+        reported: Mapping[str, Value] | None = None,
+        *,
+        desired: Mapping[str, Value] | None = None,
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Sets private properties, all or none. Each raises the twin's version by 1.
+
+        See `Contents.set`.
+        """
+        return self._thread.run(
+            self._async.set(
+                twin_id,
+                reported,
+                desired=desired,
+                readers=readers,
+                copies=copies,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def stage(
+        self,
+        twin_id: str,
+        reported: Mapping[str, Value] | None = None,
+        *,
+        desired: Mapping[str, Value] | None = None,
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Does what `set` does before its transaction, and returns the operations.
+
+        See `Contents.stage`.
+        """
+        return self._thread.run(
+            self._async.stage(
+                twin_id,
+                reported,
+                desired=desired,
+                readers=readers,
+                copies=copies,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def get(
+        self,
+        twin_id: str,
+        path: str,
+        *,
+        section: Section = Section.REPORTED,
+        timeout_seconds: Seconds | None = None,
+    ) -> PropertyValue:
+        """Returns a private property's value, or raises the reason why `twins.get` lacks it.
+
+        See `Contents.get`.
+        """
+        return self._thread.run(
+            self._async.get(twin_id, path, section=section, timeout_seconds=timeout_seconds)
+        )
+
+    def attach(
+        self,
+        twin_id: str,
+        source: Path | str | bytes,
+        *,
+        name: str = "",
+        media_type: str = "",
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        progress: Callable[[Progress], None] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Attaches a file, given by its path or as bytes; the rest is as in `set`.
+
+        See `Contents.attach`.
+        """
+        return self._thread.run(
+            self._async.attach(
+                twin_id,
+                source,
+                name=name,
+                media_type=media_type,
+                readers=readers,
+                copies=copies,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                progress=progress,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def stage_file(
+        self,
+        twin_id: str,
+        source: Path | str | bytes,
+        *,
+        name: str = "",
+        media_type: str = "",
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        progress: Callable[[Progress], None] | None = None,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Operation:
+        """Does what `attach` does before its transaction, and returns the operation, as `stage`.
+
+        See `Contents.stage_file`.
+        """
+        return self._thread.run(
+            self._async.stage_file(
+                twin_id,
+                source,
+                name=name,
+                media_type=media_type,
+                readers=readers,
+                copies=copies,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                progress=progress,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def files(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> list[OpenedContent]:
+        """Returns a twin's files that are not erased. One that cannot be read has an `error`.
+
+        See `Contents.files`.
+        """
+        return self._thread.run(self._async.files(twin_id, timeout_seconds=timeout_seconds))
+
+    def fetch(
+        self,
+        twin_id: str,
+        name: str,
+        destination: Path | str,
+        *,
+        number: int = 0,
+        progress: Callable[[Progress], None] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> OpenedContent:
+        """Saves a file, replacing `destination` only once every byte is verified.
+
+        See `Contents.fetch`.
+        """
+        return self._thread.run(
+            self._async.fetch(
+                twin_id,
+                name,
+                destination,
+                number=number,
+                progress=progress,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def stream(
+        self, twin_id: str, name: str, *, number: int = 0, timeout_seconds: Seconds | None = None
+    ) -> Iterator[bytes]:
+        """Yields a file in verified chunks of 1 MiB. Otherwise it is as `fetch`.
+
+        See `Contents.stream`.
+        """
+        return self._thread.iterate(
+            self._async.stream(twin_id, name, number=number, timeout_seconds=timeout_seconds)
+        )
+
+    def open(
+        self, references: Iterable[Reference], *, timeout_seconds: Seconds | None = None
+    ) -> list[OpenedContent]:
+        """Returns the headers and values of versions, from the own member's node, in their order.
+
+        See `Contents.open`.
+        """
+        return self._thread.run(self._async.open(references, timeout_seconds=timeout_seconds))
+
+    def read(
+        self,
+        reference: Reference,
+        *,
+        first_chunk: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> Iterator[bytes]:
+        """Yields the verified chunks of one version, from the own member's node.
+
+        See `Contents.read`.
+        """
+        return self._thread.iterate(
+            self._async.read(reference, first_chunk=first_chunk, timeout_seconds=timeout_seconds)
+        )
+
+    def find(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[Content]:
+        """Returns the ledger's records at or below a name, by default all, including erased ones.
+
+        See `Contents.find`.
+        """
+        return self._thread.run(self._async.find(twin_id, name, timeout_seconds=timeout_seconds))
+
+    def share(
+        self,
+        twin_id: str,
+        name: str,
+        readers: Iterable[str],
+        *,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Adds readers. A new holder gets the newest version and later ones, but no older one.
+
+        See `Contents.share`.
+        """
+        return self._thread.run(
+            self._async.share(
+                twin_id,
+                name,
+                readers,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def unshare(
+        self,
+        twin_id: str,
+        name: str,
+        readers: Iterable[str],
+        *,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Removes readers, and asks a member that has none left to destroy its copies.
+
+        See `Contents.unshare`.
+        """
+        return self._thread.run(
+            self._async.unshare(
+                twin_id,
+                name,
+                readers,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def erase(
+        self,
+        twin_id: str,
+        name: str = "",
+        *,
+        everything: bool = False,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Asks every holder to destroy every version; `wait` waits for their confirmations.
+
+        See `Contents.erase`.
+        """
+        return self._thread.run(
+            self._async.erase(
+                twin_id,
+                name,
+                everything=everything,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def status(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[ContentStatus]:
+        """Returns, for each path, what its holders state that they hold and have destroyed.
+
+        See `Contents.status`.
+        """
+        return self._thread.run(self._async.status(twin_id, name, timeout_seconds=timeout_seconds))
+
+    def wait(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[ContentStatus]:
+        """Returns the `status` once all of it is `settled`, or as it is when the time is up.
+
+        See `Contents.wait`.
+        """
+        return self._thread.run(self._async.wait(twin_id, name, timeout_seconds=timeout_seconds))
 
 
 class SyncModels:
@@ -985,6 +1325,7 @@ class SyncLedger:
         self._async = wrapped
         self._thread = thread
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
+        self.content: SyncContents = SyncContents(wrapped.content, thread)
         self.models: SyncModels = SyncModels(wrapped.models, thread)
         self.rules: SyncRuleRegistry = SyncRuleRegistry(wrapped.rules, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)

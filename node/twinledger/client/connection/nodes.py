@@ -16,6 +16,7 @@ from twinledger.credentials.diagnosis import diagnose
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
+from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
@@ -23,6 +24,7 @@ from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 if TYPE_CHECKING:
     from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceAsyncStub
+    from twinledger.v1.content_service_pb2_grpc import ContentServiceAsyncStub
     from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceAsyncStub
     from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceAsyncStub
     from twinledger.v1.operator_service_pb2_grpc import OperatorServiceAsyncStub
@@ -102,6 +104,7 @@ class RemoteNode:
     consortium: "ConsortiumServiceAsyncStub"
     operator: "OperatorServiceAsyncStub"
     mirror: "MirrorServiceAsyncStub"
+    content: "ContentServiceAsyncStub"
 
     @property
     def address(self) -> str:
@@ -127,6 +130,7 @@ class RemoteNode:
             cast("ConsortiumServiceAsyncStub", ConsortiumServiceStub(stamped)),
             cast("OperatorServiceAsyncStub", OperatorServiceStub(stamped)),
             cast("MirrorServiceAsyncStub", MirrorServiceStub(stamped)),
+            cast("ContentServiceAsyncStub", ContentServiceStub(stamped)),
         )
 
 

@@ -147,6 +147,17 @@ class Session:
         """Waits until the node that is asked first has executed everything this client has seen."""
         await self.ask(lambda node, left: self._catch_up(node, Deadline(left)), timeout_seconds)
 
+    async def linearize(self, timeout_seconds: float | None) -> int:
+        """Raises the seen height to one that a majority confirms as the newest, and returns it."""
+
+        async def attempt(node: RemoteNode, seconds: float) -> int:
+            request = ledger_service_pb2.GetReadHeightRequest()
+            height = (await node.ledger.GetReadHeight(request, timeout=seconds)).height
+            self.seen.claim(height, node.endpoint)
+            return height
+
+        return await self.ask(attempt, timeout_seconds)
+
     async def _catch_up(self, node: RemoteNode, deadline: Deadline) -> None:
         # The last poll gets the same timeout as the first, so a slow link does not look lost.
         catch_up_deadline = Deadline(min(deadline.remaining, _CATCH_UP_SECONDS))

@@ -5,6 +5,7 @@ from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from twinledger.client.operations import Operation
+from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.ledger.errors import Code, LedgerError
@@ -185,6 +186,8 @@ class Twin(TwinSummary):
         commands: Its newest requests, open or not, ordered by number.
         contents: The records of its private properties and files, erased ones too, by path.
         partial: Whether it has parts that this identity may not read.
+        opened: Each private property that is not erased, with its value or the reason why there
+            is none. `reported` and `desired` include those values that fit the twin's model.
     """
 
     properties: tuple[Property, ...]
@@ -193,6 +196,7 @@ class Twin(TwinSummary):
     commands: tuple[Command, ...] = ()
     contents: tuple[Content, ...] = ()
     partial: bool = False
+    opened: tuple[OpenedContent, ...] = ()
 
     @property
     def reported(self) -> dict[str, PropertyValue]:
@@ -211,7 +215,14 @@ class Twin(TwinSummary):
         return record_to_json(self, reported=reported, desired=desired)
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
-        return {each.path: each.value for each in self.properties if each.section is section}
+        values: dict[str, PropertyValue] = {
+            each.path: each.value for each in self.properties if each.section is section
+        }
+        for each in self.opened:
+            top, _, path = each.path.partition("/")
+            if each.has_value and top == section:
+                values[path] = each.value
+        return values
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "Twin":
@@ -272,6 +283,8 @@ class TwinUpdate:
             are not proven.
         effect_id: The id of the effect if a rule made the update, unless it is withheld. The origin
             then names the rule's version as the only author, and the transaction that caused it.
+        opened: The private value or the file's header that a `put_content` put, or the reason why
+            it cannot be read; None for other operations.
     """
 
     twin_id: str
@@ -282,6 +295,7 @@ class TwinUpdate:
     cursor: Cursor
     withheld: bool = False
     effect_id: bytes | None = None
+    opened: OpenedContent | None = None
 
     @property
     def kind(self) -> str | None:
@@ -291,6 +305,8 @@ class TwinUpdate:
     @property
     def changes(self) -> tuple[ChangedProperty, ...]:
         """The changes of properties, in order; empty for operations that have none.
+
+        A private value is among them if it was read and fits the model; see `opened`.
 
         Raises:
             LedgerError: ACCESS_DENIED if the operation is entirely withheld, so that an update
@@ -302,6 +318,9 @@ class TwinUpdate:
                 " check update.withheld first, and read the twin with twins.get instead"
             )
             raise LedgerError(Code.ACCESS_DENIED, detail)
+        if self.opened is not None and self.opened.has_value:
+            top, _, path = self.opened.path.partition("/")
+            return (ChangedProperty(path, Section(top), Action.SET, self.opened.value),)
         changes = getattr(getattr(self.operation, self.kind), "changes", ())
         return tuple(map(ChangedProperty.from_message, changes))
 

@@ -207,6 +207,16 @@ class Sender:
         transaction = await self.sign([operation], authors)
         return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
 
+    async def commit_all(
+        self,
+        operations: Sequence[Operation],
+        timeout_seconds: float | None,
+        authors: Sequence[Identity] = (),
+    ) -> TransactionReceipt:
+        """Does the same for operations that succeed or fail together."""
+        transaction = await self.sign(operations, authors)
+        return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
+
     async def simulate(
         self,
         operations: Sequence[Operation],

@@ -1,0 +1,9 @@
+"""Private properties and files: bytes that only the nodes of named members hold.
+
+Bytes are sent to a node of the author's own member and to no other. Whatever comes back is checked
+against the ledger's commitment, so any holder may be asked for it.
+
+Read in this order: ``contents`` is `ledger.content`; ``holders`` chooses the nodes; ``staging``
+sends; ``opening`` reads headers and values, and ``fetching`` files; ``status`` verifies the
+holders' statements; ``private_paths`` keeps a private value from being sent in the clear.
+"""

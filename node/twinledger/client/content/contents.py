@@ -1,0 +1,437 @@
+"""`ledger.content`: writes, reads, shares and erases private properties and files."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from contextlib import aclosing
+from pathlib import Path
+from typing import Final
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Count, Seconds, Time
+from twinledger.client import operations
+from twinledger.client.connection.session import Session
+from twinledger.client.content.fetching import Download
+from twinledger.client.content.holders import Patience
+from twinledger.client.content.opening import Opener, present_holders, put_by
+from twinledger.client.content.private_paths import is_within
+from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
+from twinledger.client.content.status import Inquiry
+from twinledger.client.operations import Operation
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.records.twins import Twin
+from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import PropertyValue, Value
+from twinledger.credentials.identity import Identity
+from twinledger.ledger.content.reference import FILE, Reference, is_file
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.twins.content.records import Content
+from twinledger.v1.twin_service_pb2 import GetHistoryRequest
+
+_POLL_SECONDS_MIN: Final = 0.1
+_POLL_SECONDS_MAX: Final = 2.0
+
+
+@checked_methods
+class Contents:
+    """Private properties and files, available as `ledger.content`; see ``docs/privacy.md``.
+
+    A transfer may take any time: its `timeout_seconds` limits how long it may stand still. A `name`
+    in `find`, `share`, `unshare`, `erase`, `status` and `wait` stands for everything at or below
+    it, and may begin with ``reported/``, ``desired/`` or ``file/``.
+    """
+
+    def __init__(self, session: Session, sender: Sender, reads: Reads, opener: Opener) -> None:
+        self._session = session
+        self._sender = sender
+        self._reads = reads
+        self._opener = opener
+        self._stager = Stager(session, reads, opener)
+
+    async def set(
+        self,
+        twin_id: str,
+        reported: Mapping[str, Value] | None = None,
+        *,
+        desired: Mapping[str, Value] | None = None,
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Sets private properties, all or none. Each raises the twin's version by 1.
+
+        Args:
+            twin_id: The twin.
+            reported: New values of reported properties, by path.
+            desired: New values of desired properties, by path.
+            readers: Subjects like ``member:maker``. The own member is added unless one matches this
+                identity. By default the present readers, or for a new path only the own member.
+            copies: How many holders must have it on disk before the transaction is sent. By
+                default two, or one if there is no other.
+            expected_version: Fail with VERSION_MISMATCH unless the twin has this version.
+            observed_at: When the values were observed.
+            timeout_seconds: How long to try each step.
+
+        Raises:
+            LedgerError: as `Ledger.submit`; READERS_DIFFER, PROPERTY_IS_PUBLIC, HOLDER_REFUSED.
+        """
+        puts = await self.stage(
+            twin_id,
+            reported,
+            desired=desired,
+            readers=readers,
+            copies=copies,
+            expected_version=expected_version,
+            observed_at=observed_at,
+            timeout_seconds=timeout_seconds,
+        )
+        return await self._sender.commit_all(puts, timeout_seconds)
+
+    async def stage(
+        self,
+        twin_id: str,
+        reported: Mapping[str, Value] | None = None,
+        *,
+        desired: Mapping[str, Value] | None = None,
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Does what `set` does before its transaction, and returns the operations.
+
+        Submit them within an hour, with this identity as the first author. With `dry_run` nothing
+        is sent, and the operations are only good for `Ledger.simulate`.
+        """
+        update = operations.update_twin(twin_id, set=reported, desired=desired).update_twin
+        terms = Terms(readers, copies, expected_version, observed_at, timeout_seconds, dry_run)
+        sources = value_sources(update.changes, self._session.limits)
+        return await self._stager.stage(twin_id, sources, terms)
+
+    async def get(
+        self,
+        twin_id: str,
+        path: str,
+        *,
+        section: Section = Section.REPORTED,
+        timeout_seconds: Seconds | None = None,
+    ) -> PropertyValue:
+        """Returns a private property's value, or raises the reason why `twins.get` lacks it.
+
+        Raises:
+            LedgerError: CONTENT_NOT_FOUND, CONTENT_ERASED, NOT_A_READER, CONTENT_UNAVAILABLE,
+                CONTENT_LOST, CONTENT_MISMATCH; BAD_CONTENT if it does not fit the twin's model.
+        """
+        version = await self._version(twin_id, f"{section}/{path}", 0, timeout_seconds)
+        opened = await self._open(*version, timeout_seconds)
+        if opened.mismatch:
+            raise LedgerError(Code.BAD_CONTENT, f"{opened.reference}: {opened.mismatch}")
+        return opened.value
+
+    async def attach(
+        self,
+        twin_id: str,
+        source: Path | str | bytes,
+        *,
+        name: str = "",
+        media_type: str = "",
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        progress: Callable[[Progress], None] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Attaches a file, given by its path or as bytes; the rest is as in `set`.
+
+        Its `name` is in the ledger, for every member to see, and defaults to the file's own. Its
+        `media_type` is guessed by default. `progress` is called in the event loop after each chunk.
+        """
+        terms = Terms(
+            readers, copies, expected_version, observed_at, timeout_seconds, progress=progress
+        )
+        with file_source(source, name, media_type) as file:
+            puts = await self._stager.stage(twin_id, [file], terms)
+        return await self._sender.commit_all(puts, timeout_seconds)
+
+    async def stage_file(
+        self,
+        twin_id: str,
+        source: Path | str | bytes,
+        *,
+        name: str = "",
+        media_type: str = "",
+        readers: Iterable[str] = (),
+        copies: Count = 0,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        progress: Callable[[Progress], None] | None = None,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Operation:
+        """Does what `attach` does before its transaction, and returns the operation, as `stage`."""
+        terms = Terms(
+            readers, copies, expected_version, observed_at, timeout_seconds, dry_run, progress
+        )
+        with file_source(source, name, media_type) as file:
+            return (await self._stager.stage(twin_id, [file], terms))[0]
+
+    async def files(
+        self, twin_id: str, *, timeout_seconds: Seconds | None = None
+    ) -> list[OpenedContent]:
+        """Returns a twin's files that are not erased. One that cannot be read has an `error`."""
+        twin = await self._twin(twin_id, timeout_seconds)
+        files = [each for each in twin.contents if is_file(each.path) and not each.erased]
+        return await self._opener.records(files, timeout_seconds, is_past=False)
+
+    async def fetch(
+        self,
+        twin_id: str,
+        name: str,
+        destination: Path | str,
+        *,
+        number: int = 0,
+        progress: Callable[[Progress], None] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> OpenedContent:
+        """Saves a file, replacing `destination` only once every byte is verified.
+
+        Until then the bytes are in DESTINATION.part, and another call continues from there. With
+        `number` it saves the version that gave the twin that version. Raises as `get` does.
+        """
+        version = await self._version(twin_id, f"{FILE}/{name}", number, timeout_seconds)
+        opened = await self._open(*version, timeout_seconds)
+        await self._download(*version, timeout_seconds).save(opened, Path(destination), progress)
+        return opened
+
+    async def stream(
+        self, twin_id: str, name: str, *, number: int = 0, timeout_seconds: Seconds | None = None
+    ) -> AsyncGenerator[bytes, None]:
+        """Yields a file in verified chunks of 1 MiB. Otherwise it is as `fetch`."""
+        version = await self._version(twin_id, f"{FILE}/{name}", number, timeout_seconds)
+        async with aclosing(self._download(*version, timeout_seconds).chunks()) as chunks:
+            async for chunk in chunks:
+                yield chunk
+
+    async def open(
+        self, references: Iterable[Reference], *, timeout_seconds: Seconds | None = None
+    ) -> list[OpenedContent]:
+        """Returns the headers and values of versions, from the own member's node, in their order.
+
+        It reads no twin, so it proves only that they match the references. Each has its `error`.
+        """
+        references = list(references)
+        opened = await self._opener.open(dict.fromkeys(references, frozenset()), timeout_seconds)
+        return [opened[each] for each in references]
+
+    def read(
+        self,
+        reference: Reference,
+        *,
+        first_chunk: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> AsyncGenerator[bytes, None]:
+        """Yields the verified chunks of one version, from the own member's node."""
+        return self._download(reference, frozenset(), timeout_seconds).chunks(first_chunk)
+
+    async def find(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[Content]:
+        """Returns the ledger's records at or below a name, by default all, including erased ones.
+
+        To see what others have put just now, call `Ledger.linearize` first.
+        """
+        return _named(await self._twin(twin_id, timeout_seconds), name)
+
+    async def share(
+        self,
+        twin_id: str,
+        name: str,
+        readers: Iterable[str],
+        *,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Adds readers. A new holder gets the newest version and later ones, but no older one.
+
+        `authors` are all signers, if a sign-off demands several. With `dry_run` it changes nothing,
+        and returns what `Ledger.simulate` would.
+
+        Raises:
+            LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
+        """
+        contents = await self._changeable(twin_id, name, timeout_seconds)
+        changes = _sharing(twin_id, contents, frozenset(readers), adding=True)
+        return await self._apply(changes, authors, dry_run, timeout_seconds)
+
+    async def unshare(
+        self,
+        twin_id: str,
+        name: str,
+        readers: Iterable[str],
+        *,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Removes readers, and asks a member that has none left to destroy its copies.
+
+        What they have read cannot be taken back. Otherwise it is as `share`.
+        """
+        contents = await self._changeable(twin_id, name, timeout_seconds)
+        changes = _sharing(twin_id, contents, frozenset(readers), adding=False)
+        return await self._apply(changes, authors, dry_run, timeout_seconds)
+
+    async def erase(
+        self,
+        twin_id: str,
+        name: str = "",
+        *,
+        everything: bool = False,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Asks every holder to destroy every version; `wait` waits for their confirmations.
+
+        Give a name, or `everything` for all of the twin's content that this identity can see.
+        Otherwise it is as `share`.
+        """
+        if everything == bool(name):
+            raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
+        contents = await self._changeable(twin_id, name or None, timeout_seconds)
+        erasures = [operations.erase_content(twin_id, each.path) for each in contents]
+        return await self._apply(erasures, authors, dry_run, timeout_seconds)
+
+    async def status(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[ContentStatus]:
+        """Returns, for each path, what its holders state that they hold and have destroyed.
+
+        Signatures are verified. But a statement is its member's word: it proves no deletion.
+
+        Raises:
+            LedgerError: CONTENT_NOT_FOUND if a name is given and there is nothing.
+        """
+        twin = await self._twin(twin_id, timeout_seconds)
+        contents = _named(twin, name)
+        if name and not contents:
+            raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name} of {twin_id}")
+        state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
+        inquiries = [Inquiry(self._session, state.consortium, twin, each) for each in contents]
+        return [await each.run(self._opener.holders, timeout_seconds) for each in inquiries]
+
+    async def wait(
+        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> list[ContentStatus]:
+        """Returns the `status` once all of it is `settled`, or as it is when the time is up."""
+        patience, pause = Patience(self._session, timeout_seconds), _POLL_SECONDS_MIN
+        while True:
+            statuses = await self.status(twin_id, name)
+            if not patience.remaining or all(each.settled for each in statuses):
+                return statuses
+            await asyncio.sleep(min(pause, patience.remaining))
+            pause = min(2 * pause, _POLL_SECONDS_MAX)
+
+    async def _twin(self, twin_id: str, seconds: float | None) -> Twin:
+        twin = await self._reads.complete_twin(twin_id, seconds)
+        self._opener.note(twin)
+        return twin
+
+    async def _changeable(
+        self, twin_id: str, name: str | None, seconds: float | None
+    ) -> list[Content]:
+        """Returns the newest records at or below a name (None: all) that are not erased."""
+        if name == "":
+            raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
+        await self._session.linearize(seconds)
+        contents = _named(await self._twin(twin_id, seconds), name or "")
+        if all(each.erased for each in contents):
+            code = Code.CONTENT_ERASED if contents else Code.CONTENT_NOT_FOUND
+            raise LedgerError(code, f"{name or 'the content'} of {twin_id}")
+        return [each for each in contents if not each.erased]
+
+    async def _apply(
+        self,
+        changes: Sequence[Operation],
+        authors: Sequence[Identity],
+        dry_run: bool,
+        seconds: float | None,
+    ) -> TransactionReceipt | Simulation:
+        if dry_run:
+            return await self._sender.simulate(changes, seconds, [a.name for a in authors[1:]])
+        return await self._sender.commit_all(changes, seconds, authors)
+
+    async def _version(
+        self, twin_id: str, path: str, number: int, seconds: float | None
+    ) -> tuple[Reference, frozenset[str]]:
+        """Returns a version of a path (0: the newest) and its holders, from the ledger."""
+        twin, label = await self._twin(twin_id, seconds), f"{path} of {twin_id}"
+        content = next((each for each in twin.contents if each.path == path), None)
+        if content is None:
+            raise LedgerError(Code.CONTENT_NOT_FOUND, label)
+        if (number or content.number) < content.erased_through:
+            raise LedgerError(Code.CONTENT_ERASED, label)
+        holders = present_holders(content)
+        if self._opener.holders.own not in holders:
+            raise LedgerError(Code.NOT_A_READER, label)
+        if number in (0, content.number):
+            return content.reference, holders
+        if number < content.number:
+            request = GetHistoryRequest(twin_id=twin_id, after_version=number - 1, page_size=1)
+            async with aclosing(self._reads.history(request)) as updates:
+                update = await anext(updates, None)
+            for reference in put_by(update) if update else ():
+                if reference.path == path:
+                    return reference, holders
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"number {number} of {label}")
+
+    async def _open(
+        self, reference: Reference, holders: frozenset[str], seconds: float | None
+    ) -> OpenedContent:
+        opened = (await self._opener.open({reference: holders}, seconds))[reference]
+        if opened.error is not None:
+            raise opened.error
+        return opened
+
+    def _download(
+        self, reference: Reference, holders: frozenset[str], seconds: float | None
+    ) -> Download:
+        return Download(self._session, self._opener.holders, reference, holders, seconds)
+
+
+def _named(twin: Twin, name: str) -> list[Content]:
+    """Returns the records at or below a name. As a full path, it means nothing else."""
+    exact = [each for each in twin.contents if not name or is_within(each.path, name)]
+    if exact and "/" in name:
+        return exact
+    bare = [each for each in twin.contents if is_within(each.path.partition("/")[2], name)]
+    return bare or exact
+
+
+def _sharing(
+    twin_id: str, contents: Sequence[Content], readers: frozenset[str], *, adding: bool
+) -> list[Operation]:
+    """Returns an operation for each path whose readers change; BAD_READERS if there is none."""
+    changes = []
+    for content in contents:
+        if adding and (added := sorted(readers.difference(content.readers))):
+            changes.append(operations.share_content(twin_id, content.path, add=added))
+        if not adding and (removed := sorted(readers.intersection(content.readers))):
+            changes.append(operations.share_content(twin_id, content.path, remove=removed))
+    # A misspelt subject must not pass for removed because another one was.
+    present = {reader for content in contents for reader in content.readers}
+    if not changes or not (adding or readers <= present):
+        detail = (
+            f"the readers of {contents[0].path} of {twin_id} are {', '.join(contents[0].readers)}"
+        )
+        raise LedgerError(Code.BAD_READERS, detail)
+    return changes

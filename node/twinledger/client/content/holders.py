@@ -1,0 +1,123 @@
+"""Finds the nodes of members. Unlike other calls, one about content cannot go to any node."""
+
+import asyncio
+from collections.abc import Iterable
+from typing import Any, Final
+
+import grpc.aio
+
+from twinledger.client.connection.attempts import Deadline, Pauses
+from twinledger.client.connection.failures import RETRYABLE, end_if_cancelled, from_answer
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+
+_FINAL: Final = frozenset(
+    {
+        Code.ACCESS_DENIED,
+        Code.BAD_CONTENT,
+        Code.CONTENT_ERASED,
+        Code.CONTENT_LOST,
+        Code.CONTENT_NOT_FOUND,
+        Code.NOT_A_READER,
+        Code.TWIN_NOT_FOUND,
+    }
+)
+"""Refusals that every honest holder would repeat."""
+
+
+class Holders:
+    """The nodes that one client may ask about content."""
+
+    def __init__(self, session: Session, reads: Reads) -> None:
+        self._session = session
+        self._reads = reads
+        self._by_address: dict[str, str] = {}
+
+    @property
+    def own(self) -> str:
+        """The member of this client's identity."""
+        return self._session.identity.member if self._session.identity else ""
+
+    def member(self, node: RemoteNode) -> str:
+        """Returns a node's member, by the id that its pinned certificate belongs to."""
+        return names.owner_of(node.endpoint.node_id) or self._by_address.get(node.address, "")
+
+    async def nodes(self, members: Iterable[str], seconds: float | None) -> list[RemoteNode]:
+        """Returns the known nodes of the own member, and then those of `members`."""
+        nodes = [node for group in self._session.nodes.by_address() for node in group]
+        if any(
+            not each.endpoint.node_id and each.address not in self._by_address for each in nodes
+        ):
+            state = await self._reads.consortium(seconds, allow_uncertified=True)
+            self._by_address = {each.address: "" for each in nodes}
+            self._by_address |= {node.client_address: name for name, node in state.consortium.nodes}
+        others = set(members) - {self.own}
+        own = [each for each in nodes if self.is_own(each)]
+        return own + [each for each in nodes if self.member(each) in others]
+
+    def is_own(self, node: RemoteNode) -> bool:
+        """Returns whether a node belongs to the member of this client's identity."""
+        return bool(self.own) and self.member(node) == self.own
+
+    def failure(self, node: RemoteNode, error: Exception) -> LedgerError:
+        """Converts the error of a call, naming a node that sent something false."""
+        end_if_cancelled()
+        if isinstance(error, TimeoutError):
+            return LedgerError(Code.CONNECTION_LOST, f"{node.endpoint} stopped answering")
+        failure = from_answer(error, node.address)
+        if failure.code is Code.CONTENT_MISMATCH:
+            return LedgerError(failure.code, f"{failure.detail}, from {node.endpoint}")
+        return failure
+
+    def is_final(self, node: RemoteNode, failure: LedgerError) -> bool:
+        """Returns whether a refusal ends the search. Only the own member's node is believed."""
+        return failure.code in _FINAL and self.is_own(node)
+
+
+async def next_message(call: Any, seconds: float) -> Any:
+    """Returns a stream's next message, or None at its end. Raises its error, or TimeoutError."""
+    async with asyncio.timeout(seconds):
+        message = await call.read()
+    return None if message is grpc.aio.EOF else message  # type: ignore[attr-defined]
+
+
+def most_telling(subject: object, failures: Iterable[LedgerError]) -> LedgerError:
+    """Returns the error to report when no node gave `subject` and none had the last word."""
+    failures = list(failures)
+    for code in (Code.CONTENT_MISMATCH, Code.CONTENT_LOST, Code.CONTENT_ERASED):
+        if matching := [each for each in failures if each.code is code]:
+            return matching[0]
+    reasons = dict.fromkeys(each.summary for each in failures[:3])
+    detail = "; ".join(reasons) or "this client knows no node of a holder"
+    return LedgerError(Code.CONTENT_UNAVAILABLE, f"{subject} ({detail})")
+
+
+class Patience:
+    """Limits how long a transfer may stand still. Its whole length is not limited."""
+
+    def __init__(self, session: Session, timeout_seconds: float | None) -> None:
+        self.seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
+        self._pauses = Pauses(session.nodes)
+        self._deadline = Deadline(self.seconds)
+
+    @property
+    def remaining(self) -> float:
+        """Seconds left without progress."""
+        return self._deadline.remaining
+
+    def note_progress(self) -> None:
+        """Starts the time anew."""
+        self._deadline = Deadline(self.seconds)
+        self._pauses.reset()
+
+    async def pause(self, failures: Iterable[LedgerError]) -> bool:
+        """Waits before another round of the nodes; returns False if that cannot help."""
+        passing = [each for each in failures if each.code in RETRYABLE]
+        pause = self._pauses.next(passing[0]) if passing else self.remaining
+        if pause >= self.remaining:
+            return False
+        await asyncio.sleep(pause)
+        return True

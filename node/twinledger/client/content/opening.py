@@ -1,0 +1,236 @@
+"""Reads headers and private values, checks them, and fills them into twins and updates.
+
+A failure concerns one item and is returned with it: a holder that is down must not keep anybody
+from reading the public part of a twin.
+"""
+
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Final, TypeAlias
+
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline
+from twinledger.client.connection.failures import NotAccepted, from_message
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders, Patience, most_telling
+from twinledger.client.content.private_paths import PrivatePaths
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.content import OpenedContent
+from twinledger.client.records.twins import Twin, TwinUpdate
+from twinledger.ledger import canonical, names
+from twinledger.ledger.content.header import open_header
+from twinledger.ledger.content.reference import Reference, is_file
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import from_node
+from twinledger.twins.content.records import Content
+from twinledger.twins.content.rights import holders_of
+from twinledger.v1.content_service_pb2 import HeldContent, ReadHeadersRequest
+
+Wanted: TypeAlias = Mapping[Reference, frozenset[str]]
+"""Versions, each with the members that are asked for it if the own member's node fails."""
+
+_BATCH: Final = 256
+"""The most references in one request."""
+_FILL_SECONDS: Final = 3.0
+"""How long a read of a twin waits for one holder, before it asks the next or goes without."""
+_MISMATCH_LENGTH_MAX: Final = 500
+
+
+def present_holders(content: Content) -> frozenset[str]:
+    """Returns the members that may hold a path's newest version."""
+    return frozenset(each.member for each in content.holders if each.since)
+
+
+def put_by(update: TwinUpdate) -> Wanted:
+    """Returns the version that an update put, or nothing if it is of another kind."""
+    if update.kind != "put_content":
+        return {}
+    put, author = update.operation.put_content, update.origin.authors[0]
+    reference = Reference(names.twin_id(update.twin_id), put.path, author, put.commitment)
+    return {reference: holders_of(put.readers)}
+
+
+class Opener:
+    """Reads headers and values for one client.
+
+    Attributes:
+        holders: The nodes that it may ask.
+        private: The private properties that it has come across.
+    """
+
+    def __init__(self, session: Session, reads: Reads) -> None:
+        self._session = session
+        self.holders: Holders = Holders(session, reads)
+        self.private: PrivatePaths = PrivatePaths()
+
+    def note(self, twin: Twin) -> None:
+        """Remembers which of a twin's properties are private."""
+        self.private.note(twin.id, [each.path for each in twin.contents])
+
+    async def twin(self, twin: Twin, timeout_seconds: float | None, *, is_past: bool) -> Twin:
+        """Returns a twin with its private values. One without any costs no call."""
+        if not twin.contents:
+            return twin
+        private = [each for each in twin.contents if not (each.erased or is_file(each.path))]
+        self.note(twin)
+        opened = await self.records(private, timeout_seconds, is_past=is_past)
+        return replace(twin, opened=tuple(opened))
+
+    async def twins(self, twins: AsyncGenerator[Twin, None]) -> AsyncGenerator[Twin, None]:
+        """Yields the same twins with their private values."""
+        async with aclosing(twins):
+            async for twin in twins:
+                yield await self.twin(twin, None, is_past=False)
+
+    async def records(
+        self, contents: Sequence[Content], seconds: float | None, *, is_past: bool
+    ) -> list[OpenedContent]:
+        """Opens the version that each record names, asking each node once."""
+        wanted = {each.reference: present_holders(each) for each in contents}
+        # A past record says nothing about who may read today.
+        asked = {key: each for key, each in wanted.items() if is_past or self.holders.own in each}
+        opened = await self._once(asked, seconds)
+        return [
+            opened.get(key) or OpenedContent(key, error=LedgerError(Code.NOT_A_READER, str(key)))
+            for key in wanted
+        ]
+
+    async def updates(
+        self, updates: AsyncGenerator[TwinUpdate, None], *, is_endless: bool
+    ) -> AsyncGenerator[TwinUpdate, None]:
+        """Yields the same updates with what they put. A history is opened in batches."""
+        waiting: list[TwinUpdate] = []
+        failure = None
+        async with aclosing(updates):
+            try:
+                async for update in updates:
+                    if not waiting and update.kind != "put_content":
+                        yield update
+                        continue
+                    waiting.append(update)
+                    if is_endless or len(waiting) == _BATCH:
+                        batch, waiting = waiting, []
+                        for each in await self._filled(batch):
+                            yield each
+            except LedgerError as error:
+                failure = error  # the updates before it are valid
+        for each in await self._filled(waiting):
+            yield each
+        if failure is not None:
+            raise failure
+
+    async def _filled(self, updates: Sequence[TwinUpdate]) -> list[TwinUpdate]:
+        puts = [put_by(each) for each in updates]
+        opened = await self._once({key: put[key] for put in puts for key in put}, None)
+        for reference in opened:
+            self.private.note(reference.twin_id, [reference.path])
+        return [
+            replace(update, opened=opened[next(iter(put))]) if put else update
+            for update, put in zip(updates, puts, strict=True)
+        ]
+
+    async def _once(self, wanted: Wanted, seconds: float | None) -> dict[Reference, OpenedContent]:
+        search = _Search(wanted)
+        if wanted:
+            await self._round(search, Patience(self._session, seconds), _FILL_SECONDS)
+        return search.results()
+
+    async def open(self, wanted: Wanted, seconds: float | None) -> dict[Reference, OpenedContent]:
+        """Opens versions, and tries again until the timeout while nodes are busy or down."""
+        search, patience = _Search(wanted), Patience(self._session, seconds)
+        while search.pending:
+            await self._round(search, patience, ATTEMPT_SECONDS)
+            if not await patience.pause(
+                each for key in search.pending for each in search.failures[key]
+            ):
+                break
+        return search.results()
+
+    async def _round(self, search: "_Search", patience: Patience, node_seconds: float) -> None:
+        """Asks the own member's nodes, and then other holders for what is still missing."""
+        search.failures = {each: [] for each in search.pending}
+        members = frozenset[str]().union(*search.pending.values())
+        for node in await self.holders.nodes(members, patience.remaining):
+            is_own, member = self.holders.is_own(node), self.holders.member(node)
+            rest = [key for key, holders in search.pending.items() if is_own or member in holders]
+            deadline = Deadline(patience.remaining)
+            while rest:
+                try:
+                    answers = await self._ask(node, rest, min(node_seconds, deadline.remaining))
+                except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                    self._note(search, node, rest, error)
+                    break
+                for reference, answer in zip(rest, answers, strict=False):
+                    self._take(search, node, reference, answer)
+                rest = rest[len(answers) :]
+
+    async def _ask(
+        self, node: RemoteNode, references: Sequence[Reference], seconds: float
+    ) -> Sequence[HeldContent]:
+        request = ReadHeadersRequest(
+            references=[each.to_message() for each in references[:_BATCH]],
+            min_height=self._session.seen.height,
+        )
+        answers = (await node.content.ReadHeaders(request, timeout=seconds)).contents
+        if not 0 < len(answers) <= len(request.references):
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"{node.endpoint} answered another request")
+        return answers
+
+    def _take(
+        self, search: "_Search", node: RemoteNode, reference: Reference, answer: HeldContent
+    ) -> None:
+        try:
+            search.end(_checked(self._session.chain_id, reference, answer))
+        except LedgerError as error:
+            if error.code is Code.BAD_CONTENT and not isinstance(error, NotAccepted):
+                search.end(OpenedContent(reference, error=error))  # the author committed to it
+            else:
+                self._note(search, node, [reference], error)
+
+    def _note(
+        self, search: "_Search", node: RemoteNode, references: Iterable[Reference], error: Exception
+    ) -> None:
+        failure = self.holders.failure(node, error)
+        for reference in references:
+            if self.holders.is_final(node, failure):
+                search.end(OpenedContent(reference, error=failure))
+            else:
+                search.failures[reference].append(failure)
+
+
+class _Search:
+    """The versions of one call: those that are pending, with their failures, and the ended ones."""
+
+    def __init__(self, wanted: Wanted) -> None:
+        self.pending = dict(wanted)
+        self.failures: dict[Reference, list[LedgerError]] = {}
+        self._ended: dict[Reference, OpenedContent] = {}
+
+    def end(self, opened: OpenedContent) -> None:
+        del self.pending[opened.reference]
+        self._ended[opened.reference] = opened
+
+    def results(self) -> dict[Reference, OpenedContent]:
+        errors = {key: most_telling(key, self.failures[key]) for key in self.pending}
+        return self._ended | {key: OpenedContent(key, error=each) for key, each in errors.items()}
+
+
+def _checked(chain_id: bytes, reference: Reference, answer: HeldContent) -> OpenedContent:
+    """Checks a node's answer against the commitment.
+
+    Raises:
+        LedgerError: the node's refusal; CONTENT_MISMATCH; BAD_CONTENT if it is the author's fault.
+    """
+    if answer.HasField("error"):
+        raise from_message(answer.error)
+    header = open_header(chain_id, reference, answer.header)
+    opened = OpenedContent(reference, size=header.size, header=answer.header)
+    if reference.is_file:
+        return replace(opened, media_type=header.media_type, name=header.name)
+    header.check_whole([answer.value])
+    try:
+        value = canonical.decode(answer.value)
+    except LedgerError:
+        return replace(opened, mismatch="its author stored bytes that are no value")
+    return replace(opened, value=value, mismatch=from_node(answer.mismatch, _MISMATCH_LENGTH_MAX))

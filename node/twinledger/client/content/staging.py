@@ -1,0 +1,336 @@
+"""Stages content at the node of the author's member, and builds the operation that commits to it.
+
+Content is read twice: the commitment needs the hash of every chunk, and the node wants the header
+before the first chunk, so that it can check each one and refuse early.
+"""
+
+import asyncio
+import io
+import mimetypes
+import stat
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import IO, Any, Final
+
+import grpc.aio
+
+from twinledger.arguments.forms import Time
+from twinledger.client import operations
+from twinledger.client.connection.failures import FinalStatus
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders, Patience, next_message
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.private_paths import is_within, path_of
+from twinledger.client.operations import Change, Operation
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.content import Phase, Progress
+from twinledger.client.records.twins import Twin
+from twinledger.consortium.identities import IdentityRecord, identity_key
+from twinledger.ledger import canonical, names, values
+from twinledger.ledger.content.header import (
+    CHUNK_BYTES,
+    FILE_BYTES_MAX,
+    VALUE_BYTES_MAX,
+    Header,
+    commitment,
+)
+from twinledger.ledger.content.reference import (
+    FILE,
+    STAGING_US_MAX,
+    Reference,
+    Staged,
+    content_path,
+)
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import IdentityName
+from twinledger.twins.access_rules import subjects_of
+from twinledger.twins.content.rights import read_readers
+from twinledger.twins.totals import HOUR_US
+from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
+
+_VALID_US: Final = HOUR_US
+"""How long staged content stays at least, once it is staged: time to collect signatures."""
+_US_PER_BYTE: Final = 4
+"""The time allowed for sending, 250 KB/s. A slower transfer renews its staging at the end."""
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The bytes for one path, and a file's labels."""
+
+    path: str
+    file: IO[bytes]
+    size: int
+    media_type: str = ""
+    name: str = ""
+
+    async def chunk(self, index: int) -> bytes:
+        """Reads one chunk; BAD_CONTENT if that fails."""
+        if isinstance(self.file, io.BytesIO):
+            return self._read(index)
+        return await asyncio.to_thread(self._read, index)
+
+    def _read(self, index: int) -> bytes:
+        try:
+            self.file.seek(index * CHUNK_BYTES)
+            return self.file.read(min(CHUNK_BYTES, self.size - index * CHUNK_BYTES))
+        except OSError as error:
+            raise _unreadable(self.path, error) from error
+
+    async def describe(self, report: Callable[[Progress], None]) -> Header:
+        """Hashes the bytes chunk by chunk, so that the event loop goes on and can cancel it."""
+        header, hashes, size = Header.describe((), self.media_type, self.name), bytearray(), 0
+        for index in range(-(-self.size // CHUNK_BYTES)):
+            part = Header.describe([await self.chunk(index)])
+            hashes += part.chunks
+            size += part.size
+            report(Progress(Phase.HASHING, size, self.size))
+        if size != self.size:
+            raise _changed(self.path)
+        return replace(header, size=size, chunks=bytes(hashes))
+
+
+def _unreadable(subject: object, error: OSError) -> LedgerError:
+    return LedgerError(Code.BAD_REQUEST, f"cannot read {subject}: {error.strerror}")
+
+
+def _changed(path: str) -> LedgerError:
+    return LedgerError(Code.CONTENT_MISMATCH, f"the source of {path} changed while it was read")
+
+
+def value_sources(changes: Sequence[Change], limits: Limits) -> list[Source]:
+    """Returns the sources for changes that set properties.
+
+    Raises:
+        LedgerError: BAD_REQUEST for no change or another kind; BAD_CONTENT for a large value.
+    """
+    if not changes or not all(each.HasField("set") for each in changes):
+        detail = "private properties can only be set, and at least one; `content.erase` ends one"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    sources = []
+    for change in changes:
+        path = content_path(path_of(change), limits.max_path_depth)
+        raw = canonical.encode(values.from_wire(change.set, limits))
+        if len(raw) > VALUE_BYTES_MAX:
+            detail = f"{path} is too large for a private value; attach it as a file"
+            raise LedgerError(Code.BAD_CONTENT, detail)
+        sources.append(Source(path, io.BytesIO(raw), len(raw)))
+    return sources
+
+
+@contextmanager
+def file_source(source: Path | str | bytes, name: str, media_type: str) -> Iterator[Source]:
+    """Opens a file for staging. Its name and its type default to those of the source."""
+    original = "" if isinstance(source, bytes) else Path(source).name
+    if not (name or original):
+        raise LedgerError(Code.BAD_REQUEST, "a file that is given as bytes needs a name")
+    path = content_path(f"{FILE}/{name or original}")
+    guessed, compression = mimetypes.guess_type(f"/{original or name}")
+    media_type = media_type or ("" if compression else guessed or "")
+    if isinstance(source, bytes):
+        yield Source(path, io.BytesIO(source), len(source), media_type)
+        return
+    try:
+        status = Path(source).stat()
+        if not stat.S_ISREG(status.st_mode):
+            raise LedgerError(Code.BAD_REQUEST, f"{source} is not a regular file")
+        if status.st_size > FILE_BYTES_MAX:
+            raise LedgerError(Code.BAD_CONTENT, f"{path} is larger than {FILE_BYTES_MAX >> 30} GiB")
+        file = Path(source).open("rb")  # noqa: SIM115 - errors of the caller's block are not ours
+    except OSError as error:
+        raise _unreadable(source, error) from error
+    with file:
+        yield Source(path, file, status.st_size, media_type, original)
+
+
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """The arguments of a staging besides the bytes; `Contents.set` explains them."""
+
+    readers: Iterable[str]
+    copies: int
+    expected_version: int | None
+    observed_at: Time | None
+    timeout_seconds: float | None
+    dry_run: bool = False
+    progress: Callable[[Progress], None] | None = None
+
+    def report(self, progress: Progress) -> None:
+        """Passes on the progress, if the caller wants it."""
+        if self.progress is not None:
+            self.progress(progress)
+
+
+class Stager:
+    """Stages the content of one client."""
+
+    def __init__(self, session: Session, reads: Reads, opener: Opener) -> None:
+        self._session = session
+        self._reads = reads
+        self._holders = opener.holders
+        self._private = opener.private
+
+    async def stage(self, twin_id: str, sources: Sequence[Source], terms: Terms) -> list[Operation]:
+        """Stages each source, and returns their operations. The first has the expected version."""
+        author, chain_id = self._author(), self._session.chain_id
+        named = await self.readers(terms.readers)
+        twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
+        # All are checked before any is sent.
+        plans = [_plan(twin, each.path, named, self._holders.own) for each in sources]
+        puts: list[Operation] = []
+        for source, (readers, erased_through) in zip(sources, plans, strict=True):
+            header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
+            digest = commitment(chain_id, twin_id, source.path, author, header.encode())
+            put = operations.put_content(
+                twin_id,
+                source.path,
+                digest,
+                readers,
+                erased_through=erased_through,
+                expected_version=None if puts else terms.expected_version,
+                observed_at=terms.observed_at,
+            )
+            if not terms.dry_run:
+                reference = Reference(names.twin_id(twin_id), source.path, author, digest)
+                staged = Staged(reference, readers, erased_through, 0)
+                await _Upload(self._session, self._holders, source, header, terms).run(staged)
+                self._private.note(twin_id, [source.path])
+            puts.append(put)
+        return puts
+
+    def _author(self) -> IdentityName:
+        if self._session.identity is None:
+            raise LedgerError(Code.BAD_REQUEST, "nobody signs: connect with an identity")
+        return IdentityName(self._session.identity.name)
+
+    async def readers(self, subjects: Iterable[str]) -> tuple[str, ...]:
+        """Returns the subjects in order, with the author's member unless one matches the author.
+
+        Raises:
+            LedgerError: BAD_SUBJECT, BAD_READERS.
+        """
+        readers, author = set(subjects), self._author()
+        own = f"member:{self._holders.own}"
+        matching = {own, f"identity:{author}"}
+        if any(each.startswith(f"{own}:") for each in readers):
+            raw = await self._reads.state_record(identity_key(author))
+            matching.update(subjects_of(author, IdentityRecord.decode(author, raw or b"").role))
+        if readers and readers.isdisjoint(matching):
+            readers.add(own)
+        return read_readers(sorted(readers))
+
+    async def _twin(self, twin_id: str, seconds: float | None) -> Twin | None:
+        """Returns the newest twin, or None. A device may write what it may not read."""
+        await self._session.linearize(seconds)
+        try:
+            return await self._reads.twin(twin_id, seconds)
+        except LedgerError as error:
+            if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                raise
+            return None
+
+
+def _plan(
+    twin: Twin | None, path: str, named: tuple[str, ...], own: str
+) -> tuple[tuple[str, ...], int]:
+    """Returns the readers and the ``erased_through`` of a new version.
+
+    Raises:
+        LedgerError: READERS_DIFFER, PROPERTY_IS_PUBLIC.
+    """
+    readers = named or (f"member:{own}",)
+    if twin is None:
+        return readers, 0
+    for public in (f"{each.section}/{each.path}" for each in twin.properties):
+        if is_within(path, public) or is_within(public, path):
+            raise LedgerError(Code.PROPERTY_IS_PUBLIC, f"{public} of {twin.id}")
+    content = next((each for each in twin.contents if each.path == path), None)
+    if content is None:
+        return readers, 0
+    present = content.readers
+    if named and present and named != present:
+        raise LedgerError(Code.READERS_DIFFER, f"{path} of {twin.id} is for {', '.join(present)}")
+    return present or readers, content.erased_through
+
+
+class _Upload:
+    """Sends one source to the own member's node, continuing after lost connections."""
+
+    def __init__(
+        self, session: Session, holders: Holders, source: Source, header: Header, terms: Terms
+    ) -> None:
+        self._session = session
+        self._holders = holders
+        self._source = source
+        self._header = header
+        self._terms = terms
+        self._patience = Patience(session, terms.timeout_seconds)
+        self._furthest = dict.fromkeys(Phase, 0)
+
+    async def run(self, staged: Staged) -> None:
+        """Returns once enough holders have the content; raises the node's refusal."""
+        clock = self._session.time
+        lifetime_us = 2 * _VALID_US + self._source.size * _US_PER_BYTE
+        lifetime_us = min(lifetime_us, STAGING_US_MAX - HOUR_US)
+        while staged.expires_at_us < clock.now_us + _VALID_US:
+            renewed, failures = replace(staged, expires_at_us=clock.now_us + lifetime_us), []
+            for node in await self._own_nodes():
+                if (failure := await self._try(node, renewed)) is None:
+                    staged = renewed
+                    break
+                failures.append(failure)
+            else:
+                if not await self._patience.pause(failures):
+                    raise min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
+
+    async def _own_nodes(self) -> list[RemoteNode]:
+        nodes = await self._holders.nodes((), self._terms.timeout_seconds)
+        if not nodes:
+            detail = f"content goes only to a node of {self._holders.own}; this client knows none"
+            raise LedgerError(Code.NO_SUCH_NODE, detail)
+        return nodes
+
+    async def _try(self, node: RemoteNode, staged: Staged) -> LedgerError | None:
+        final = FinalStatus()
+        call = final.of(node.content.StageContent())  # type: ignore[call-arg]
+        try:
+            await self._exchange(call, staged)
+        except (LedgerError, TimeoutError, grpc.aio.AioRpcError) as error:
+            failure = self._holders.failure(node, final.instead_of(error))
+            return _changed(self._source.path) if failure.code is Code.CONTENT_MISMATCH else failure
+        finally:
+            call.cancel()
+        return None
+
+    async def _exchange(self, call: Any, staged: Staged) -> None:
+        count, seconds = self._header.chunk_count, self._patience.seconds
+        start = StagingStart(
+            content=staged.to_message(), header=self._header.encode(), copies=self._terms.copies
+        )
+        # A write fails if the node has ended the call; the next read then says why.
+        with suppress(asyncio.InvalidStateError):
+            await asyncio.wait_for(call.write(StageContentRequest(start=start)), seconds)
+        answer = await next_message(call, seconds)
+        if answer is None:
+            raise LedgerError(Code.ANSWER_UNPROVEN, "the node ended the staging without an answer")
+        with suppress(asyncio.InvalidStateError):
+            for index in range(answer.chunks, count):
+                request = StageContentRequest(chunk=await self._source.chunk(index))
+                await asyncio.wait_for(call.write(request), seconds)
+                self._note(Phase.SENDING, index + 1)
+            await asyncio.wait_for(call.done_writing(), seconds)
+        # The node reports every few seconds, and gives up itself on holders that stand still.
+        while (answer := await next_message(call, seconds)) is not None:
+            if answer.chunks == count and answer.copied_chunks:
+                self._note(Phase.COPYING, answer.copied_chunks)
+
+    def _note(self, phase: Phase, chunks: int) -> None:
+        size = self._header.size
+        if self._furthest[phase] < chunks <= self._header.chunk_count:
+            self._furthest[phase] = chunks
+            self._patience.note_progress()
+        self._terms.report(Progress(phase, min(size, chunks * CHUNK_BYTES), size))

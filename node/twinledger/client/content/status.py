@@ -1,0 +1,130 @@
+"""Collects the holders' statements about a path, and verifies them.
+
+The ledger's record says who should hold or destroy what. A node that relays statements can
+withhold them, but it cannot make a deletion seem confirmed.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS
+from twinledger.client.connection.failures import from_message
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders, Patience
+from twinledger.client.records.content import ContentStatus, HolderState, HolderStatus
+from twinledger.client.records.twins import Twin
+from twinledger.consortium.members import Consortium
+from twinledger.ledger.content.statement import Statement
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
+from twinledger.twins.content.records import Content, Holder
+from twinledger.v1.content_pb2 import HolderStatement
+from twinledger.v1.content_service_pb2 import GetContentStatusRequest, HolderAnswer
+
+_RELAYS: Final = 3
+"""The most nodes whose answers are combined while a holder is unaccounted for."""
+
+
+class Inquiry:
+    """One inquiry about one path of a twin."""
+
+    def __init__(
+        self, session: Session, consortium: Consortium, twin: Twin, content: Content
+    ) -> None:
+        self._session = session
+        self._consortium = consortium
+        self._twin = twin
+        self._content = content
+        self._best: dict[str, HolderStatus] = {}
+
+    async def run(self, holders: Holders, timeout_seconds: float | None) -> ContentStatus:
+        """Asks the own node, and then those that keep confirmations: the holders and the owner.
+
+        Raises:
+            LedgerError: the first failure, if no node answers.
+        """
+        keepers = [self._twin.owner, *(each.member for each in self._content.holders)]
+        patience, answered = Patience(self._session, timeout_seconds), 0
+        request = GetContentStatusRequest(
+            twin_id=self._twin.id, path=self._content.path, min_height=self._twin.height
+        )
+        failures = []
+        for node in await holders.nodes(keepers, timeout_seconds) or [self._session.nodes.current]:
+            try:
+                seconds = min(ATTEMPT_SECONDS, patience.remaining)
+                response = await node.content.GetContentStatus(request, timeout=seconds)
+            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                failures.append(holders.failure(node, error))
+                continue
+            self._merge(response.holders)
+            answered += 1
+            if answered == _RELAYS or all(map(_is_accounted_for, self._best.values())):
+                break
+        if not answered:
+            raise failures[0]
+        return ContentStatus(self._content, tuple(self._best.values()))
+
+    def _merge(self, answers: Iterable[HolderAnswer]) -> None:
+        by_member = {each.member: each for each in answers}
+        for holder in self._content.holders:
+            status = self._judge(holder, by_member.get(holder.member, HolderAnswer()))
+            self._best[holder.member] = max(
+                self._best.get(holder.member, status), status, key=_rank
+            )
+
+    def _judge(self, holder: Holder, answer: HolderAnswer) -> HolderStatus:
+        statement, error = None, from_message(answer.error) if answer.HasField("error") else None
+        if answer.HasField("statement"):
+            try:
+                statement = self._verified(holder.member, answer.statement)
+            except LedgerError as invalid:
+                error = invalid
+        elif error is None:
+            error = LedgerError(
+                Code.ANSWER_UNPROVEN, f"no statement of {holder.member} was relayed"
+            )
+        owes = bool(holder.asked) and not (statement and statement.confirms(holder.asked))
+        if not holder.since and holder.asked and not owes:
+            state = HolderState.DESTROYED
+        elif self._consortium.member(MemberName(holder.member)) is None:
+            state = HolderState.LEFT
+        elif not holder.since:
+            state = HolderState.ASKED
+        elif statement is None or error is not None:
+            state = HolderState.UNKNOWN
+        elif statement.holds >= self._content.number and not statement.missing:
+            state = HolderState.HOLDS
+        else:
+            state = HolderState.FETCHING
+        signed = None if statement is None else answer.statement
+        return HolderStatus(holder.member, state, statement, signed, error, owes)
+
+    def _verified(self, member: str, message: HolderStatement) -> Statement:
+        """Returns a statement that a present or the previous witness key of the member signed."""
+        nodes = [node for owner, node in self._consortium.peers if owner == member]
+        keys = [node.witness_key for node in nodes]
+        keys += [n.previous_key for n in nodes if n.previous_key and not n.previous_disqualified]
+        failure = LedgerError(Code.BAD_SIGNATURE, f"the ledger no longer has a key of {member}")
+        for key in keys:
+            try:
+                return Statement.verify(
+                    message,
+                    key,
+                    chain_id=self._session.chain_id,
+                    member=member,
+                    twin_id=self._twin.id,
+                    path=self._content.path,
+                )
+            except LedgerError as error:
+                failure = error
+        raise failure
+
+
+def _is_accounted_for(status: HolderStatus) -> bool:
+    return status.error is None or status.settled
+
+
+def _rank(status: HolderStatus) -> tuple[bool, bool, int]:
+    """Orders answers about one holder: a confirmation first, then a live one, then the newest."""
+    height = status.statement.height if status.statement else -1
+    return not status.owes_deletion, status.error is None, height
