@@ -26,7 +26,6 @@ power never answers, so only a new attempt can reach it again."""
 _MFD_CLOEXEC = 1
 
 _OPTIONS = (
-    ("grpc.max_receive_message_length", ANSWER_BYTES_MAX),
     # A node that lost power sends no FIN: only a ping reveals that an idle stream is dead.
     ("grpc.keepalive_time_ms", KEEPALIVE_MS),
     ("grpc.keepalive_timeout_ms", KEEPALIVE_TIMEOUT_MS),
@@ -66,7 +65,10 @@ class Credential:
 
 
 def open_channel(
-    address: str, certificate: bytes | None, own: Credential | None = None
+    address: str,
+    certificate: bytes | None,
+    own: Credential | None = None,
+    answer_bytes_max: int = ANSWER_BYTES_MAX,
 ) -> grpc.aio.Channel:
     """Returns a channel to the node at `address` (host:port), which connects on its first call.
 
@@ -78,13 +80,14 @@ def open_channel(
     """
     # Without a scheme, gRPC mistakes a host called "unix" or "ipv4" for one.
     target = f"dns:///{quote(address, safe=':')}"
+    options = (*_OPTIONS, ("grpc.max_receive_message_length", answer_bytes_max))
     if certificate is None:
-        return grpc.aio.insecure_channel(target, options=_OPTIONS)
+        return grpc.aio.insecure_channel(target, options=options)
     name = ("grpc.ssl_target_name_override", host_names(certificate)[0])
     presented = (own.key, to_pem(own.certificate)) if own else (None, None)
     # Always pass a root certificate: without one gRPC trusts every public authority.
     credentials = grpc.ssl_channel_credentials(to_pem(certificate), *presented)
-    return grpc.aio.secure_channel(target, credentials, options=(*_OPTIONS, name))
+    return grpc.aio.secure_channel(target, credentials, options=(*options, name))
 
 
 async def is_connected(channel: grpc.aio.Channel) -> bool:

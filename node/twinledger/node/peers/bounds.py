@@ -18,6 +18,9 @@ from twinledger.consensus.types import HASH_BYTES, MAX_NUMBER
 from twinledger.consortium.recovery import file as recovery
 from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.block import TRANSACTIONS_MAX
+from twinledger.ledger.content.header import CHUNK_BYTES, HEADER_BYTES_MAX
+from twinledger.ledger.content.reference import READERS_MAX
+from twinledger.ledger.content.statement import STATEMENT_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.heads import note
 from twinledger.ledger.heads.checkpoint import MAX_SIZE, ROOT_SIZE
@@ -28,7 +31,7 @@ from twinledger.ledger.trees.history_proof import MAX_HASHES
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
 from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX
-from twinledger.v1 import peer_service_pb2
+from twinledger.v1 import holder_service_pb2, peer_service_pb2
 
 MESSAGES_MAX: Final = 256
 """Consensus messages per gRPC message; also their log entries, unless one message has more."""
@@ -52,6 +55,7 @@ QUORUM_PROOF_BYTES_MAX: Final = 64 << 10
 _NAME_BYTES: Final = 64
 _SENTENCE_BYTES: Final = 16 << 10
 _KEY_BYTES: Final = 1 << 10
+_CONTENT_PATH_BYTES: Final = 4 << 10
 _PARTS_MAX: Final = 10 * FORWARDED_MAX
 """The parts of a response. The refusal of one forwarded transaction has seven."""
 _LARGE_PARTS_MAX: Final = 5 * TRANSACTIONS_MAX
@@ -149,6 +153,17 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "SnapshotDescription.data": _HASH,
     "ReadQuestion.context": _exactly(READ_CONTEXT_BYTES),
     "ReadAnswer.context": _exactly(READ_CONTEXT_BYTES),
+    "ContentReference.twin_id": _up_to(_KEY_BYTES),
+    "ContentReference.path": _up_to(_CONTENT_PATH_BYTES),
+    "ContentReference.author": _up_to(_KEY_BYTES),
+    "ContentReference.commitment": _HASH,
+    "StagedContent.readers": _up_to(READERS_MAX, each=_up_to(_KEY_BYTES)),
+    "FetchContentResponse.header": _up_to(HEADER_BYTES_MAX),
+    "FetchContentResponse.chunk": _up_to(CHUNK_BYTES),
+    "GetContentStatusRequest.twin_id": _up_to(_KEY_BYTES),
+    "GetContentStatusRequest.path": _up_to(_CONTENT_PATH_BYTES),
+    "HolderStatement.body": _up_to(STATEMENT_BYTES_MAX),
+    "HolderStatement.signature": _exactly(SIGNATURE_SIZE),
 }
 """The bounds, by message and field."""
 
@@ -245,7 +260,10 @@ def _bound(field: FieldDescriptor) -> Bound | None:
     return _NUMBER if numbers else None
 
 
-_METHODS: Final = peer_service_pb2.DESCRIPTOR.services_by_name["PeerService"].methods
+_METHODS: Final = (
+    *peer_service_pb2.DESCRIPTOR.services_by_name["PeerService"].methods,
+    *holder_service_pb2.DESCRIPTOR.services_by_name["HolderService"].methods,
+)
 _RULES: Final = {
     kind.full_name: _Rules.of(kind)
     for method in _METHODS

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import grpc
 
-from twinledger.credentials.channels import Credential, open_channel
+from twinledger.credentials.channels import ANSWER_BYTES_MAX, Credential, open_channel
 from twinledger.credentials.diagnosis import diagnose
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -18,13 +18,13 @@ class Endpoint:
     certificate: bytes | None = None
     own: Credential | None = None
 
-    def open(self) -> grpc.aio.Channel:
+    def open(self, answer_bytes_max: int = ANSWER_BYTES_MAX) -> grpc.aio.Channel:
         """Opens a channel to this endpoint that trusts only the peer's certificate.
 
         Raises:
             LedgerError: BAD_CERTIFICATE.
         """
-        return open_channel(self.address, self.certificate, self.own)
+        return open_channel(self.address, self.certificate, self.own, answer_bytes_max)
 
 
 @dataclass(frozen=True, slots=True)
