@@ -1,0 +1,95 @@
+"""A fair queue of background work that is repeated, with growing pauses, until it succeeds.
+
+Each party has workers of its own, so one member's content cannot delay another's. A chore is only a
+key: it is queued at most once, and finds out from the state what is still to do.
+"""
+
+import asyncio
+import logging
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Hashable
+from dataclasses import dataclass, field
+from typing import Final, Generic, TypeVar
+
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.ledger.errors import LedgerError
+
+FIRST_PAUSE_S: Final = 0.2
+LAST_PAUSE_S: Final = 120.0
+_GROWTH: Final = 1.5
+
+Key = TypeVar("Key", bound=Hashable)
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class Chores(Generic[Key]):
+    """The chores of one kind. Used by the event loop only."""
+
+    work: Callable[[Key], Awaitable[bool]]
+    """Does a chore, and returns whether it is done. An exception counts as not done."""
+    workers_each: int
+    _queues: dict[Hashable, OrderedDict[Key, None]] = field(default_factory=dict)
+    _workers: dict[Hashable, set[asyncio.Task[None]]] = field(default_factory=dict)
+    _running: dict[Key, bool] = field(default_factory=dict)
+    """The chores under way, and whether each was added again meanwhile."""
+    _pauses: dict[Key, tuple[float, asyncio.TimerHandle]] = field(default_factory=dict)
+    _closed: bool = False
+
+    def add(self, party: Hashable, key: Key) -> None:
+        """Queues a chore, also one that pauses. One that is under way is done once more."""
+        if self._closed:
+            return
+        if key in self._running:
+            self._running[key] = True
+            return
+        self._queues.setdefault(party, OrderedDict())[key] = None
+        workers = self._workers.setdefault(party, set())
+        if len(workers) < self.workers_each:
+            workers.add(asyncio.create_task(self._work_for(party), name="content"))
+
+    def queued(self, party: Hashable) -> int:
+        """Returns how many chores of a party wait for a worker."""
+        return len(self._queues.get(party, ()))
+
+    async def close(self) -> None:
+        """Ends all work for good."""
+        self._closed = True
+        for _, timer in self._pauses.values():
+            timer.cancel()
+        await cancel_and_wait(*(task for tasks in self._workers.values() for task in tasks))
+
+    async def _work_for(self, party: Hashable) -> None:
+        queue = self._queues[party]
+        while queue:
+            key, _ = queue.popitem(last=False)
+            if key in self._running:  # for another party
+                self._running[key] = True
+            else:
+                await self._do(party, key)
+        self._workers[party] -= {asyncio.current_task()}
+
+    async def _do(self, party: Hashable, key: Key) -> None:
+        pause_s, timer = self._pauses.pop(key, (FIRST_PAUSE_S / _GROWTH, None))
+        if timer is not None:
+            timer.cancel()
+        self._running[key] = False
+        done = await succeeds(self.work(key))
+        if self._running.pop(key):
+            self._queues[party][key] = None
+        elif not done:
+            pause_s = min(pause_s * _GROWTH, LAST_PAUSE_S)
+            timer = asyncio.get_running_loop().call_later(pause_s, self.add, party, key)
+            self._pauses[key] = pause_s, timer
+
+
+async def succeeds(work: Awaitable[object]) -> bool:
+    """Returns whether work neither failed nor returned False. No fault of it stops the node."""
+    try:
+        return await work is not False
+    except LedgerError as error:
+        logger.debug("work on content failed", extra={"code": str(error.code)})
+    except Exception:
+        logger.exception("unexpected error in work on content")
+    return False

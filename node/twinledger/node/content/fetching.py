@@ -1,0 +1,242 @@
+"""Fetches a version from its other holders, and mends one that is damaged.
+
+Nothing is stored before it is checked: the header against the reference, each chunk against the
+header. So a holder that lies or falls silent costs only time, and the next one continues where it
+stopped. It is asked last from then on, until another fails.
+"""
+
+import itertools
+import logging
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import aclosing, nullcontext
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final, TypeVar, TypeVarTuple
+
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger.content.reference import Reference, Staged
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
+from twinledger.node.content.channels import HolderChannels, Lane
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.content.permits import require_peer
+from twinledger.node.content.surveying import TwinPath
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.content.store import Item
+from twinledger.twins.content.records import find_content, find_version
+from twinledger.twins.content.rights import may_hold
+from twinledger.v1.content_service_pb2 import ReadContentRequest
+from twinledger.v1.holder_service_pb2 import FetchContentRequest, FetchContentResponse
+from twinledger.v1.peer_service_pb2 import PeerHello
+
+_LACKING: Final = frozenset(
+    {Code.CONTENT_UNAVAILABLE, Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED}
+)
+"""The answers of a holder that does not have the version."""
+
+Arguments = TypeVarTuple("Arguments")
+Result = TypeVar("Result")
+
+logger = logging.getLogger(__name__)
+
+
+class SourceError(LedgerError):
+    """The holder that was asked is at fault, not this node: another holder may do better."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Copying:
+    """One attempt to copy a version from one holder.
+
+    Attributes:
+        reference: The version.
+        source: The holder.
+        staged: Its staging, if it was offered.
+        chunks: How many chunks this node has by now.
+    """
+
+    reference: Reference
+    source: MemberName
+    staged: Staged | None = None
+    chunks: int = 0
+    permitted_at: int = -1
+    """The height at which this node last checked that it may hold the version."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Fetcher:
+    """Copies versions into this node's store. Used by the event loop only."""
+
+    holdings: Holdings
+    channels: HolderChannels
+    hello: Callable[[], PeerHello]
+    review: Callable[[TwinPath], None]
+    """Called for a path of which this node may have stored something that it may not hold."""
+    _failed: dict[MemberName, int] = field(default_factory=dict)
+    """The order in which holders last failed."""
+    _failures: Iterator[int] = field(default_factory=lambda: itertools.count(1))
+    _liars: set[MemberName] = field(default_factory=set)
+
+    async def fetch(self, reference: Reference, *, urgent: bool = False) -> None:
+        """Returns once this node has a committed version. An `urgent` fetch waits for no lane.
+
+        Raises:
+            LedgerError: CONTENT_LOST, CONTENT_UNAVAILABLE or CONTENT_MISMATCH, with each holder's
+                reason; or this node's own fault, such as CONTENT_QUOTA.
+        """
+        holdings, reasons = self.holdings, dict[MemberName, Code]()
+        listing = await holdings.run(reference.member, holdings.store.find, reference)
+        if listing is not None and listing.complete and reference not in holdings.damaged:
+            return
+        others = await holdings.check(reference.member, partial(self._other_holders, reference))
+        lane = Lane.FETCH_FILE if reference.is_file else Lane.FETCH_VALUE
+        for source in sorted(others, key=lambda m: (self._failed.get(m, 0), m != reference.member)):
+            try:
+                async with nullcontext() if urgent else self.channels.lane(source, lane):
+                    return await self.copy(Copying(reference=reference, source=source))
+            except SourceError as error:
+                reasons[source] = error.code
+                self._failed[source] = next(self._failures)
+        raise _unobtainable(reference, reasons)
+
+    async def copy(self, copying: Copying) -> None:
+        """Copies what this node lacks of a version from one holder, and makes it durable.
+
+        Raises:
+            SourceError: the holder refused, stalled or lied.
+            LedgerError: this node may not hold the version, or cannot store it.
+        """
+        holdings, reference = self.holdings, copying.reference
+        async with holdings.writing(reference):
+            await self._require_permit(copying)
+            item = await holdings.run(reference.member, self._resume, copying)
+            damaged = await self._damaged_chunks(item) if item is not None else []
+            if item is None or damaged or copying.chunks < item.header.chunk_count:
+                item = await self._receive(copying, item, damaged)
+            await holdings.run(reference.member, item.finish)
+            holdings.damaged.discard(reference)
+            await self._require_permit(copying)
+
+    def _other_holders(self, reference: Reference, state: ChainReader) -> list[MemberName]:
+        """Returns the other remaining members that may hold a version. Nobody else is asked."""
+        require_peer(state, reference, self.holdings.member, None)
+        content = find_content(state, reference.twin_id, reference.path)
+        version = find_version(state, reference)
+        if content is None or version is None:
+            return []
+        others = [m.name for m in load_consortium(state).members if m.name != self.holdings.member]
+        return [member for member in others if may_hold(content, member, version.number)]
+
+    async def _require_permit(self, copying: Copying) -> None:
+        """Checks after every block that this member may still hold the version."""
+        holdings, reference = self.holdings, copying.reference
+        if copying.permitted_at == holdings.feed.height:
+            return
+
+        def require(state: ChainReader) -> None:
+            require_peer(state, reference, holdings.member, copying.staged)
+
+        stored, copying.permitted_at = copying.permitted_at >= 0, holdings.feed.height
+        try:
+            await holdings.check(reference.member, require)
+        except LedgerError:
+            if stored:
+                self.review(TwinPath.of(reference))
+            raise
+
+    def _resume(self, copying: Copying) -> Item | None:
+        """Returns the item that an earlier attempt left, with its staging renewed. Blocks."""
+        store = self.holdings.store
+        try:
+            header = store.open(copying.reference).raw_header
+        except LedgerError as error:
+            if error.code in (Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED):
+                return None
+            raise
+        item = store.begin(copying.reference, header, copying.staged)
+        copying.chunks = item.chunks
+        return item
+
+    async def _damaged_chunks(self, item: Item) -> list[int]:
+        """Returns the chunks that no longer decrypt, of an item that was reported as damaged."""
+        run, party = self.holdings.run, item.reference.member
+        if item.reference not in self.holdings.damaged:
+            return []
+        count = await run(party, lambda: item.chunks)
+        return [index for index in range(count) if not await run(party, _is_intact, item, index)]
+
+    async def _receive(self, copying: Copying, item: Item | None, damaged: list[int]) -> Item:
+        holdings, reference = self.holdings, copying.reference
+        first = damaged[0] if damaged else copying.chunks
+        read = ReadContentRequest(
+            reference=reference.to_message(), first_chunk=first, min_height=holdings.feed.height
+        )
+        request = FetchContentRequest(hello=self.hello(), read=read)
+        stream = self.channels.stream(copying.source, request, FetchContentResponse)
+        async with aclosing(stream) as parts:
+            header = await self._next(copying, parts, "header")
+            if item is None:
+                begin = holdings.store.begin
+                item = await self._store(copying, begin, reference, header, copying.staged)
+            count, had, to_mend = item.header.chunk_count, copying.chunks, set(damaged)
+            for index in range(first, damaged[-1] + 1 if damaged and had == count else count):
+                chunk = await self._next(copying, parts, "chunk")
+                if index >= had or index in to_mend:
+                    write = item.append if index >= had else item.repair
+                    await self._store(copying, write, index, chunk)
+                    copying.chunks = max(had, index + 1)
+        return item
+
+    async def _next(
+        self, copying: Copying, parts: AsyncIterator[FetchContentResponse], kind: str
+    ) -> bytes:
+        """Returns the holder's next part, which must be of this kind."""
+        try:
+            part = await anext(parts, None)
+        except LedgerError as error:
+            raise SourceError(error.code, error.detail) from None
+        if part is None or part.WhichOneof("part") != kind:
+            raise self._lie(copying.source)
+        return part.header if kind == "header" else part.chunk
+
+    async def _store(
+        self, copying: Copying, write: Callable[[*Arguments], Result], *arguments: *Arguments
+    ) -> Result:
+        """Stores a part, which the store checks."""
+        try:
+            result = await self.holdings.run(copying.reference.member, write, *arguments)
+        except LedgerError as error:
+            if error.code is Code.CONTENT_MISMATCH:
+                raise self._lie(copying.source) from None
+            raise
+        await self._require_permit(copying)
+        return result
+
+    def _lie(self, source: MemberName) -> SourceError:
+        error = SourceError(Code.CONTENT_MISMATCH, f"{source} sent something else")
+        self.holdings.alarms.refused(error)
+        if source not in self._liars:
+            self._liars.add(source)
+            logger.warning("a holder sent wrong content", extra={"member": source})
+        return error
+
+
+def _is_intact(item: Item, index: int) -> bool:
+    """Returns whether a stored chunk still decrypts. Blocks."""
+    try:
+        item.read(index)
+    except LedgerError as error:
+        if error.code is Code.CONTENT_DAMAGED:
+            return False
+        raise
+    return True
+
+
+def _unobtainable(reference: Reference, reasons: dict[MemberName, Code]) -> LedgerError:
+    """Returns the error for a version that no holder sent. It is lost only if all have answered."""
+    codes = set(reasons.values())
+    code = Code.CONTENT_LOST if codes <= _LACKING else Code.CONTENT_UNAVAILABLE
+    if Code.CONTENT_MISMATCH in codes:
+        code = Code.CONTENT_MISMATCH
+    answers = ", ".join(f"{member}: {reason}" for member, reason in sorted(reasons.items()))
+    return LedgerError(code, f"{reference}; {answers or 'it has no other holder'}")

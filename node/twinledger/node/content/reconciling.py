@@ -1,0 +1,329 @@
+"""Makes the content store agree with the state: fetches what is missing, destroys what must go.
+
+Blocks only say where to look. A pass over all paths, at the start and then now and again, finds
+whatever they did not announce: a snapshot's changes, an expired staging, a file that was deleted.
+Destroying has workers of its own, so no transfer delays an erasure.
+"""
+
+import asyncio
+import random
+from collections import Counter, OrderedDict
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import Final, TypeVar
+
+from twinledger.ledger.content.reference import Reference, is_file
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.content.chores import Chores, succeeds
+from twinledger.node.content.fetching import Fetcher
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.content.surveying import Survey, TwinPath
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.content.store import Listing
+from twinledger.twins.content.records import (
+    CONTENT_VERSIONS,
+    CONTENTS,
+    Content,
+    ContentVersion,
+    find_content,
+    part_of_version,
+    split_content_key,
+)
+from twinledger.twins.content.rights import may_hold
+from twinledger.twins.state_kinds import HELD
+
+PASS_EVERY_S: Final = 900.0
+_PASS_PAUSE_S: Final = 5.0
+"""The least time between two passes."""
+SCRUB_EVERY_S: Final = 6 * 3600.0
+_SCRUB_PAUSE_S: Final = 0.2
+"""The pause after each chunk that is checked: 5 MiB a second at most."""
+_FRESH_S: Final = 2.5
+_BATCH: Final = 256
+_BACKLOG_MAX: Final = 16_384
+"""The written keys, and one party's new versions, that may wait. A survey finds those beyond."""
+_REMEMBERED_MAX: Final = 16_384
+_FAILURES_MAX: Final = 8
+"""After so many versions of one path have failed, the others wait for the next attempt."""
+_PARTY: Final = "/reconciling"
+"""This work's share of the content threads. No member has such a name."""
+
+Element = TypeVar("Element")
+
+
+@dataclass(frozen=True, slots=True)
+class Shortfall:
+    """The versions of a path that could not be fetched, and the reason of the newest."""
+
+    missing: int
+    lost: int
+    problem: Code
+
+
+class Reconciler:
+    """The background work on this node's own store. Used by the event loop only."""
+
+    def __init__(
+        self, holdings: Holdings, fetcher: Fetcher, surveyed: Callable[[Content], None]
+    ) -> None:
+        """`surveyed` is called with each record whose holders may have changed."""
+        self._holdings, self._fetcher, self._surveyed = holdings, fetcher, surveyed
+        self._reviews = Chores(self._review, workers_each=2)
+        self._paths = Chores(self._fetch_path, workers_each=2)
+        self._versions = Chores(self._fetch_version, workers_each=4)
+        self._written: dict[bytes, None] = {}
+        self._wake = asyncio.Event()
+        self._pass_due = asyncio.Event()
+        self._reviewed: OrderedDict[TwinPath, object] = OrderedDict()
+        """The holders with which paths were last reviewed. A mere put then needs no survey."""
+        self._undestroyed: dict[TwinPath, int] = {}
+        self.shortfalls: dict[TwinPath, Shortfall] = {}
+
+    async def run(self) -> None:
+        """Works until it is cancelled."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                for work in (self._follow_blocks, self._make_passes, self._mend, self._scrub):
+                    group.create_task(work())
+        finally:
+            await asyncio.gather(self._reviews.close(), self._paths.close(), self._versions.close())
+
+    def executed(self, written: Collection[bytes]) -> None:
+        """Notes the state keys that a block wrote."""
+        for key in [key for key in written if key.startswith((CONTENTS, CONTENT_VERSIONS))]:
+            if len(self._written) < _BACKLOG_MAX:
+                self._written[key] = None
+            else:
+                self._pass_due.set()
+            self._wake.set()
+
+    def review(self, path: TwinPath) -> None:
+        """Has a path compared with the state soon."""
+        self._reviews.add("changed", path)
+
+    async def tidy(self, path: TwinPath, party: str = _PARTY) -> Survey:
+        """Destroys what must go at a path, if it can, and has what is missing fetched.
+
+        Returns:
+            A survey made afterwards.
+        """
+        now_us = self._holdings.clock.now_us()
+        survey = await self._survey(path, party, now_us)
+        failed = await self._destroy(survey.erased, party)
+        if survey.unwanted and await succeeds(self._confirm_fresh()):
+            fresh = await self._judge(path, survey.unwanted, party, now_us)
+            failed += await self._destroy(fresh.erased + fresh.unwanted, party)
+        if not survey.tidy:
+            survey = await self._survey(path, party, now_us)
+        self._note_undestroyed(path, failed)
+        if survey.content is not None and (survey.missing or path in self.shortfalls):
+            self._paths.add((survey.content.provider, is_file(path.path)), path)
+        return survey
+
+    # Finding the work.
+
+    async def _follow_blocks(self) -> None:
+        while True:
+            await self._wake.wait()
+            self._wake.clear()
+            while keys := list(islice(self._written, _BATCH)):
+                for key in keys:
+                    del self._written[key]
+                if not await succeeds(self._look_at(keys)):
+                    self._pass_due.set()
+
+    async def _look_at(self, keys: list[bytes]) -> None:
+        holdings = self._holdings
+        contents, due = await holdings.check(_PARTY, partial(_changes, keys, holdings.member))
+        for content in contents:
+            path = TwinPath(content.twin_id, content.path)
+            if self._reviewed.get(path) != _terms(content):
+                self.review(path)
+        for reference in due:
+            party = reference.member, reference.is_file
+            if self._versions.queued(party) < _BACKLOG_MAX:
+                self._versions.add(party, reference)
+            else:
+                self._paths.add(party, TwinPath.of(reference))
+
+    async def _make_passes(self) -> None:
+        while True:
+            self._pass_due.clear()
+            if not await succeeds(self._pass()):
+                self._pass_due.set()
+            await asyncio.sleep(_PASS_PAUSE_S)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PASS_EVERY_S):
+                    await self._pass_due.wait()
+
+    async def _pass(self) -> None:
+        """Reviews every path that names this member, and every path in the store."""
+        holdings, seen = self._holdings, None
+        prefix = f"{holdings.member}/".encode()
+        keys = await holdings.check(_PARTY, lambda state: list(state.scan_index(HELD, prefix)))
+        named = {TwinPath(*split_content_key(prefix + key)) for key in keys}
+        for path in named:
+            await self._review_in_turn(path)
+        async for item in self._in_batches(holdings.store.all_items()):
+            previous, seen = seen, TwinPath.of(item.reference)
+            if seen != previous and seen not in named:
+                await self._review_in_turn(seen)
+
+    async def _review_in_turn(self, path: TwinPath) -> None:
+        if not await succeeds(self._review(path)):
+            self._reviews.add("pass", path)
+
+    async def _in_batches(self, elements: Iterator[Element]) -> AsyncIterator[Element]:
+        """Yields the elements of an iterator that blocks."""
+        while batch := await self._holdings.run(_PARTY, lambda: list(islice(elements, _BATCH))):
+            for element in batch:
+                yield element
+
+    async def _mend(self) -> None:
+        holdings = self._holdings
+        while True:
+            await holdings.wanted.wait()
+            holdings.wanted.clear()
+            for reference in holdings.damaged:
+                self._paths.add((reference.member, reference.is_file), TwinPath.of(reference))
+
+    async def _scrub(self) -> None:
+        """Reads everything slowly, to find damage while other holders still have a good copy."""
+        while True:
+            await asyncio.sleep(SCRUB_EVERY_S)
+            await succeeds(self.scrub(_SCRUB_PAUSE_S))
+
+    async def scrub(self, pause_s: float) -> None:
+        """Reads every complete item once, and has those fetched again that are damaged."""
+        holdings = self._holdings
+        async for listing in self._in_batches(holdings.store.all_items()):
+            try:
+                if listing.complete:
+                    await self._read_through(listing.reference, pause_s)
+            except LedgerError as error:
+                if error.code is Code.CONTENT_DAMAGED:
+                    holdings.alarms.refused(error)
+                    holdings.damaged.add(listing.reference)
+                    holdings.wanted.set()
+
+    async def _read_through(self, reference: Reference, pause_s: float) -> None:
+        item = await self._holdings.run(_PARTY, self._holdings.store.open, reference)
+        for index in range(item.header.chunk_count):
+            await self._holdings.run(_PARTY, item.read, index)
+            await asyncio.sleep(pause_s)
+
+    # Destroying.
+
+    async def _review(self, path: TwinPath) -> bool:
+        self._reviewed.pop(path, None)
+        survey = await self.tidy(path)
+        if survey.content is not None:
+            self._surveyed(survey.content)
+            self._reviewed[path] = _terms(survey.content)
+            if len(self._reviewed) > _REMEMBERED_MAX:
+                self._reviewed.popitem(last=False)
+        return survey.tidy
+
+    async def _survey(self, path: TwinPath, party: str, now_us: int) -> Survey:
+        items = await self._holdings.run(party, self._holdings.store.items, *path)
+        return await self._judge(path, items, party, now_us)
+
+    async def _judge(self, path: TwinPath, items: list[Listing], party: str, now_us: int) -> Survey:
+        holdings = self._holdings
+        damaged = holdings.damaged.intersection(item.reference for item in items)
+        judge = partial(
+            Survey.of, path=path, items=items, damaged=damaged, member=holdings.member, now_us=now_us
+        )
+        return await holdings.check(party, judge)
+
+    async def _confirm_fresh(self) -> bool:
+        try:
+            async with asyncio.timeout(_FRESH_S):
+                await self._holdings.fresh()
+        except TimeoutError:
+            return False
+        return True
+
+    async def _destroy(self, items: list[Listing], party: str) -> int:
+        """Destroys items; returns how many of them the disk refused to destroy."""
+        holdings, failed = self._holdings, 0
+        for item in items:
+            destroy = partial(holdings.store.destroy, item.reference, if_staged=item.staged)
+            try:
+                await holdings.run(party, destroy)
+            except LedgerError:
+                failed += 1
+            else:
+                holdings.damaged.discard(item.reference)
+        return failed
+
+    def _note_undestroyed(self, path: TwinPath, count: int) -> None:
+        self._holdings.alarms.undestroyed += count - self._undestroyed.pop(path, 0)
+        if count:
+            self._undestroyed[path] = count
+
+    # Fetching.
+
+    async def _fetch_version(self, reference: Reference) -> bool:
+        """Tries once for a new version. If that fails, its path's chore takes over."""
+        if not await succeeds(self._fetcher.fetch(reference)):
+            self._paths.add((reference.member, reference.is_file), TwinPath.of(reference))
+        return True
+
+    async def _fetch_path(self, path: TwinPath) -> bool:
+        survey = await self._survey(path, _PARTY, 0)
+        # In random order after the newest, so that versions which are lost hide no others.
+        older = survey.missing[1:]
+        missing, fetched = survey.missing[:1] + random.sample(older, len(older)), 0
+        failures = Counter[Code]()
+        for reference in missing:
+            try:
+                await self._fetcher.fetch(reference)
+                fetched += 1
+            except LedgerError as error:
+                failures[error.code] += 1
+                if failures.total() == _FAILURES_MAX:
+                    break
+        lacking = survey.missing_count - fetched
+        lost = failures[Code.CONTENT_LOST]
+        self._note_shortfall(
+            path, Shortfall(lacking - lost, lost, next(iter(failures))) if failures else None
+        )
+        return not lacking
+
+    def _note_shortfall(self, path: TwinPath, shortfall: Shortfall | None) -> None:
+        alarms = self._holdings.alarms
+        if previous := self.shortfalls.pop(path, None):
+            alarms.missing -= previous.missing
+            alarms.lost -= previous.lost
+        if shortfall is not None:
+            self.shortfalls[path] = shortfall
+            alarms.missing += shortfall.missing
+            alarms.lost += shortfall.lost
+
+
+def _terms(content: Content) -> object:
+    """Returns the part of a record that decides who holds which versions."""
+    return content.holders, content.erased_through
+
+
+def _changes(
+    keys: list[bytes], member: str, state: ChainReader
+) -> tuple[list[Content], list[Reference]]:
+    """Returns the records at written keys, and the new versions that a member should have."""
+    contents, due = list[Content](), list[Reference]()
+    for key in keys:
+        if key.startswith(CONTENTS):
+            if content := find_content(state, *split_content_key(key)):
+                contents.append(content)
+            continue
+        twin_id, path = part_of_version(key.removeprefix(CONTENT_VERSIONS).decode())
+        content, raw = find_content(state, twin_id, path), state.get(key)
+        version = None if raw is None else ContentVersion.decode(raw)
+        if content and version and may_hold(content, member, version.number):
+            commitment = bytes.fromhex(key.rpartition(b"#")[2].decode())
+            due.append(Reference(twin_id, path, version.author, commitment))
+    return contents, due

@@ -1,0 +1,175 @@
+"""Signs this node's statements, asks the other holders for theirs, and keeps their confirmations.
+
+A confirmation is a statement that its holder has destroyed what it was asked to. The other holders
+and the node of the twin's owner collect it unasked, so that it outlives a holder that is down or
+has left.
+"""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from twinledger.ledger.content.statement import Statement
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.keys import MessageSigner
+from twinledger.ledger.names import MemberName
+from twinledger.node.content.channels import HolderChannels, Lane
+from twinledger.node.content.chores import Chores
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.content.reconciling import Reconciler
+from twinledger.node.content.surveying import TwinPath
+from twinledger.node.services.rendering import error_message
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.twins.content.records import Content, Holder, find_content
+from twinledger.twins.records import find_twin
+from twinledger.v1.content_pb2 import HolderStatement
+from twinledger.v1.content_service_pb2 import GetContentStatusRequest, HolderAnswer
+from twinledger.v1.holder_service_pb2 import GetStatementRequest, GetStatementResponse
+from twinledger.v1.peer_service_pb2 import PeerHello
+
+ANSWER_S: Final = 3.0
+"""How long a caller waits for a holder's statement."""
+_PARTY: Final = "/statements"
+
+
+@dataclass(slots=True, kw_only=True)
+class Statements:
+    """The statements that this node gives and gets. Used by the event loop only."""
+
+    holdings: Holdings
+    channels: HolderChannels
+    reconciler: Reconciler
+    hello: Callable[[], PeerHello]
+    witness_key: MessageSigner
+    chores: Chores[tuple[TwinPath, MemberName]] = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Prepares the collecting of confirmations."""
+        self.chores = Chores(self._collect, workers_each=1)
+
+    async def own(self, path: TwinPath, party: str) -> HolderStatement:
+        """Returns this node's statement, after destroying whatever is due.
+
+        Raises:
+            LedgerError: CONTENT_NOT_FOUND if the path's record does not name this member.
+        """
+        holdings = self.holdings
+        survey = await self.reconciler.tidy(path, party)
+        holder = survey.content.holder(holdings.member) if survey.content else None
+        if holder is None:
+            raise LedgerError(Code.CONTENT_NOT_FOUND, f"{holdings.member} never held it")
+        shortfall = self.reconciler.shortfalls.get(path) if survey.missing else None
+        statement = Statement(
+            chain_id=holdings.chain_id,
+            destroyed=holder.asked if survey.tidy else 0,
+            height=survey.height,
+            holds=survey.holds,
+            member=holdings.member,
+            missing=survey.missing_count,
+            path=path.path,
+            problem=str(shortfall.problem) if shortfall else "",
+            time_us=holdings.clock.now_us(),
+            twin_id=path.twin_id,
+        )
+        return await holdings.run(party, statement.sign, self.witness_key)
+
+    async def gather(self, path: TwinPath) -> list[HolderAnswer]:
+        """Asks every member in a path's record at once. A silent one's kept statement stands in."""
+        content = await self.holdings.check(_PARTY, lambda state: find_content(state, *path))
+        holders = content.holders if content else ()
+        return await asyncio.gather(*(self._answer(path, holder) for holder in holders))
+
+    def collect(self, content: Content) -> None:
+        """Has the confirmations collected that the other members in a record owe."""
+        for holder in content.holders:
+            if holder.asked and holder.member != self.holdings.member:
+                path = TwinPath(content.twin_id, content.path)
+                self.chores.add(holder.member, (path, holder.member))
+
+    async def _answer(self, path: TwinPath, holder: Holder) -> HolderAnswer:
+        answer = HolderAnswer(member=holder.member)
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                if holder.member == self.holdings.member:
+                    answer.statement.CopyFrom(await self.own(path, _PARTY))
+                else:
+                    answer.statement.CopyFrom(await self._ask(path, holder))
+        except TimeoutError:
+            silent = LedgerError(Code.CONNECTION_LOST, f"{holder.member} does not answer")
+            answer.error.CopyFrom(error_message(silent))
+        except LedgerError as error:
+            answer.error.CopyFrom(error_message(error))
+        if not answer.HasField("statement"):
+            with suppress(LedgerError):
+                if kept := await self._kept(path, holder.member):
+                    answer.statement.CopyFrom(kept)
+        return answer
+
+    async def _ask(self, path: TwinPath, holder: Holder) -> HolderStatement:
+        """Returns a holder's verified statement, and keeps it if it is a new confirmation."""
+        holdings, member = self.holdings, holder.member
+        if self.channels.consortium().member(member) is None:
+            raise LedgerError(Code.READER_LEFT, member)
+        about = GetContentStatusRequest(
+            twin_id=path.twin_id, path=path.path, min_height=holdings.feed.height
+        )
+        async with self.channels.lane(member, Lane.STATEMENT):
+            request = GetStatementRequest(hello=self.hello(), about=about)
+            signed = (await self.channels.ask(member, request, GetStatementResponse)).statement
+        confirms = self._verify(signed, path, member).confirms(holder.asked)
+        if holder.asked and confirms and not await self._is_confirmed(path, holder):
+            keep = partial(holdings.store.keep_statement, *path, member)
+            with suppress(LedgerError):  # a full disk must not hide the statement from a caller
+                await holdings.run(_PARTY, keep, signed.body, signed.signature)
+        return signed
+
+    def _verify(self, signed: HolderStatement, path: TwinPath, member: MemberName) -> Statement:
+        """Checks a statement against the present witness keys of a member's nodes."""
+        record, refusal = self.channels.consortium().member(member), LedgerError(Code.READER_LEFT)
+        for node in record.nodes if record else ():
+            try:
+                return Statement.verify(
+                    signed,
+                    node.witness_key,
+                    chain_id=self.holdings.chain_id,
+                    member=member,
+                    twin_id=path.twin_id,
+                    path=path.path,
+                )
+            except LedgerError as error:
+                refusal = error
+        raise refusal
+
+    async def _kept(self, path: TwinPath, member: MemberName) -> HolderStatement | None:
+        kept = await self.holdings.run(_PARTY, self.holdings.store.kept_statements, *path)
+        if member not in kept:
+            return None
+        return HolderStatement(body=kept[member][0], signature=kept[member][1])
+
+    async def _is_confirmed(self, path: TwinPath, holder: Holder) -> bool:
+        """Returns whether a confirmation is kept that the holder's present key has signed."""
+        kept = await self._kept(path, holder.member)
+        with suppress(LedgerError):
+            return bool(kept and self._verify(kept, path, holder.member).confirms(holder.asked))
+        return False
+
+    async def _collect(self, chore: tuple[TwinPath, MemberName]) -> bool:
+        path, member = chore
+        holder = await self.holdings.check(_PARTY, partial(self._owing, path, member))
+        if holder is None or self.channels.consortium().member(member) is None:
+            return True
+        if await self._is_confirmed(path, holder):
+            return True
+        await self._ask(path, holder)
+        return await self._is_confirmed(path, holder)
+
+    def _owing(self, path: TwinPath, member: MemberName, state: ChainReader) -> Holder | None:
+        """Returns a member's entry, if this node is one of those that collect its confirmation."""
+        content, own = find_content(state, *path), self.holdings.member
+        twin = find_twin(state, path.twin_id)
+        if content is None or twin is None or (content.holder(own) is None and twin.owner != own):
+            return None
+        return content.holder(member)

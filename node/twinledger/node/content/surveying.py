@@ -1,0 +1,150 @@
+"""Compares the content store with the state: which versions are missing, and which must go.
+
+Destroying cannot be undone, so it needs positive evidence. A node that is behind, or rebuilds its
+chain, sees an old state, in which it may not have been a holder yet. Only an erasure is evidence in
+any state, because nothing revokes it. Everything else counts once the state is confirmed fresh.
+"""
+
+import heapq
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateView
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.content.store import Listing
+from twinledger.twins.content.records import (
+    Content,
+    ContentVersion,
+    find_content,
+    find_version,
+    versions_prefix,
+)
+from twinledger.twins.content.rights import may_hold
+
+MISSING_MAX: Final = 4096
+"""How many of a path's missing versions a survey names. The older ones follow afterwards."""
+EXPIRY_MARGIN_US: Final = 60_000_000
+"""A transaction that was ordered just before its staging expired may be committed just after."""
+
+
+class TwinPath(NamedTuple):
+    """A path of one twin."""
+
+    twin_id: TwinId
+    path: str
+
+    @classmethod
+    def of(cls, reference: Reference) -> "TwinPath":
+        """Returns the path of a version."""
+        return cls(reference.twin_id, reference.path)
+
+
+class Fate(Enum):
+    """The verdict on an item of the store."""
+
+    KEEP = auto()
+    ERASED = auto()
+    """Destroy it."""
+    UNWANTED = auto()
+    """Destroy it if the state is fresh: this member may not hold it, or nothing commits to it."""
+
+
+def fate_of(
+    state: StateView, content: Content | None, item: Listing, member: str, now_us: int
+) -> Fate:
+    """Returns the verdict on an item that was listed before `state` and `now_us` were read."""
+    version, staged = find_version(state, item.reference), item.staged
+    if content is not None and version is not None:
+        if version.number < content.erased_through:
+            return Fate.ERASED
+        return Fate.KEEP if may_hold(content, member, version.number) else Fate.UNWANTED
+    if staged is None:
+        return Fate.UNWANTED  # a recovery has cut its block off, or this state is old
+    if content is not None:
+        if staged.erased_through < content.erased_through:
+            return Fate.ERASED
+        if not content.erased and not may_hold(content, member, content.number):
+            return Fate.UNWANTED
+    return Fate.UNWANTED if now_us > staged.expires_at_us + EXPIRY_MARGIN_US else Fate.KEEP
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """The differences between the store and the state, at one path.
+
+    Attributes:
+        height: The height of the state.
+        content: The path's record; None if it has none.
+        holds: The newest number that this node may hold and has intact; 0 if there is none.
+        missing: The versions that it should have and lacks, the newest first.
+        missing_count: Their number, also of those beyond `MISSING_MAX`.
+        erased: The items to destroy.
+        unwanted: The items to destroy if the state is fresh.
+    """
+
+    height: int
+    content: Content | None
+    holds: int
+    missing: list[Reference]
+    missing_count: int
+    erased: list[Listing]
+    unwanted: list[Listing]
+
+    @classmethod
+    def of(
+        cls,
+        state: ChainReader,
+        path: TwinPath,
+        items: Collection[Listing],
+        *,
+        damaged: Collection[Reference],
+        member: str,
+        now_us: int,
+    ) -> "Survey":
+        """Compares a path's items with a state that was read after they were listed."""
+        content = find_content(state, *path)
+        fates = [(item, fate_of(state, content, item, member, now_us)) for item in items]
+        intact = {item.reference for item in items if item.complete} - set(damaged)
+        holds, count, newest = 0, 0, list[tuple[int, Reference]]()
+        for number, reference in _due_versions(state, content, member) if content else ():
+            if reference in intact:
+                holds = max(holds, number)
+            else:
+                count += 1
+                push = heapq.heappush if len(newest) < MISSING_MAX else heapq.heappushpop
+                push(newest, (number, reference))
+        return cls(
+            height=state.applied_height or 0,
+            content=content,
+            holds=holds,
+            missing=[reference for _, reference in sorted(newest, reverse=True)],
+            missing_count=count,
+            erased=[item for item, fate in fates if fate is Fate.ERASED],
+            unwanted=[item for item, fate in fates if fate is Fate.UNWANTED],
+        )
+
+    @property
+    def tidy(self) -> bool:
+        """Whether nothing is left to destroy."""
+        return not self.erased and not self.unwanted
+
+
+def _due_versions(
+    state: ChainReader, content: Content, member: str
+) -> Iterator[tuple[int, Reference]]:
+    """Yields the number and reference of every version of a path that a member should have."""
+    if not may_hold(content, member, content.number):
+        return
+    prefix = versions_prefix(content.twin_id, content.path)
+    for key, raw in state.scan(prefix):
+        version = ContentVersion.decode(raw)
+        if may_hold(content, member, version.number):
+            commitment = bytes.fromhex(key[len(prefix) :].decode())
+            yield (
+                version.number,
+                Reference(content.twin_id, content.path, version.author, commitment),
+            )
