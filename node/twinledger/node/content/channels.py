@@ -5,8 +5,9 @@ code of its error is kept: its words could be anything, and must reach no log an
 """
 
 import asyncio
+import math
 from collections import defaultdict
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum
@@ -71,6 +72,7 @@ class HolderChannels:
     _connections: dict[NodeId, _Connection] = field(default_factory=dict)
     _lanes: dict[tuple[MemberName, Lane], asyncio.Semaphore] = field(default_factory=dict)
     _failures: defaultdict[MemberName, int] = field(default_factory=lambda: defaultdict(int))
+    _failed_s: dict[MemberName, float] = field(default_factory=dict)
     _closing: set[asyncio.Task[None]] = field(default_factory=set)
 
     def follow(self, diallings: Sequence[tuple[NodeId, Dialling]]) -> None:
@@ -92,6 +94,14 @@ class HolderChannels:
         if (member, lane) not in self._lanes:
             self._lanes[member, lane] = asyncio.Semaphore(lane.value[1])
         return self._lanes[member, lane]
+
+    def reliable_first(self, members: Iterable[MemberName]) -> list[MemberName]:
+        """Returns members in the order in which to ask them: the one that failed last is last."""
+        return sorted(members, key=lambda member: self._failed_s.get(member, -math.inf))
+
+    def failed(self, member: MemberName) -> None:
+        """Notes that a member did not send what it should have."""
+        self._failed_s[member] = asyncio.get_running_loop().time()
 
     async def ask(self, member: MemberName, request: Message, kind: type[Answer]) -> Answer:
         """Makes the call that takes this type of request, and returns the response.
@@ -139,7 +149,7 @@ class HolderChannels:
                 self._try_another(member, connection, channel)
             raise LedgerError(code, f"at {member}") from None
         except TimeoutError:
-            self._failures[member] += 1
+            self._try_another(member, connection, channel)
             raise LedgerError(Code.CONNECTION_LOST, f"{member} does not answer") from None
         except (asyncio.CancelledError, grpc.aio.UsageError):
             # A closed channel cancels its calls, which looks as if this task were cancelled.
@@ -159,6 +169,7 @@ class HolderChannels:
         self, member: MemberName, connection: _Connection, failed: grpc.aio.Channel
     ) -> None:
         """Moves on to the next node and, while certificates change, to the next endpoint."""
+        self.failed(member)
         self._failures[member] += 1
         if connection.channel is failed and len(connection.dialling.endpoints) > 1:
             connection.attempt += 1
@@ -166,7 +177,7 @@ class HolderChannels:
 
     def _disconnect(self, connection: _Connection) -> None:
         if connection.channel is not None:
-            task = asyncio.create_task(connection.channel.close())
+            task = asyncio.create_task(connection.channel.close(None))
             self._closing.add(task)
             task.add_done_callback(self._closing.discard)
             connection.channel = None

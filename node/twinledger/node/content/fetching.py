@@ -5,9 +5,8 @@ header. So a holder that lies or falls silent costs only time, and the next one 
 stopped. It is asked last from then on, until another fails.
 """
 
-import itertools
 import logging
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
@@ -72,9 +71,6 @@ class Fetcher:
     hello: Callable[[], PeerHello]
     review: Callable[[TwinPath], None]
     """Called for a path of which this node may have stored something that it may not hold."""
-    _failed: dict[MemberName, int] = field(default_factory=dict)
-    """The order in which holders last failed."""
-    _failures: Iterator[int] = field(default_factory=lambda: itertools.count(1))
     _liars: set[MemberName] = field(default_factory=set)
 
     async def fetch(self, reference: Reference, *, urgent: bool = False) -> None:
@@ -87,16 +83,17 @@ class Fetcher:
         holdings, reasons = self.holdings, dict[MemberName, Code]()
         listing = await holdings.run(reference.member, holdings.store.find, reference)
         if listing is not None and listing.complete and reference not in holdings.damaged:
-            return
+            return None
         others = await holdings.check(reference.member, partial(self._other_holders, reference))
         lane = Lane.FETCH_FILE if reference.is_file else Lane.FETCH_VALUE
-        for source in sorted(others, key=lambda m: (self._failed.get(m, 0), m != reference.member)):
+        others.sort(key=lambda member: member != reference.member)  # the author's had it first
+        for source in self.channels.reliable_first(others):
             try:
                 async with nullcontext() if urgent else self.channels.lane(source, lane):
                     return await self.copy(Copying(reference=reference, source=source))
             except SourceError as error:
                 reasons[source] = error.code
-                self._failed[source] = next(self._failures)
+                self.channels.failed(source)
         raise _unobtainable(reference, reasons)
 
     async def copy(self, copying: Copying) -> None:

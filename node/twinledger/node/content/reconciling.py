@@ -205,9 +205,7 @@ class Reconciler:
                     await self._read_through(listing.reference, pause_s)
             except LedgerError as error:
                 if error.code is Code.CONTENT_DAMAGED:
-                    holdings.alarms.refused(error)
-                    holdings.damaged.add(listing.reference)
-                    holdings.wanted.set()
+                    holdings.note_damage(listing.reference)
 
     async def _read_through(self, reference: Reference, pause_s: float) -> None:
         item = await self._holdings.run(_PARTY, self._holdings.store.open, reference)
@@ -235,7 +233,12 @@ class Reconciler:
         holdings = self._holdings
         damaged = holdings.damaged.intersection(item.reference for item in items)
         judge = partial(
-            Survey.of, path=path, items=items, damaged=damaged, member=holdings.member, now_us=now_us
+            Survey.of,
+            path=path,
+            items=items,
+            damaged=damaged,
+            member=holdings.member,
+            now_us=now_us,
         )
         return await holdings.check(party, judge)
 

@@ -24,7 +24,7 @@ from twinledger.node.content.surveying import TwinPath
 from twinledger.node.services.rendering import error_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import Content, Holder, find_content
-from twinledger.twins.records import find_twin
+from twinledger.twins.reading import find_twin
 from twinledger.v1.content_pb2 import HolderStatement
 from twinledger.v1.content_service_pb2 import GetContentStatusRequest, HolderAnswer
 from twinledger.v1.holder_service_pb2 import GetStatementRequest, GetStatementResponse

@@ -47,7 +47,9 @@ class Transfers:
             review=lambda path: self.review(*path),
         )
         self.reconciler: Reconciler = Reconciler(
-            holdings, self.fetcher, lambda content: self.accounts.collect(content)  # noqa: PLW0108
+            holdings,
+            self.fetcher,
+            lambda content: self.accounts.collect(content),  # noqa: PLW0108
         )
         self.accounts: Statements = Statements(
             holdings=holdings,

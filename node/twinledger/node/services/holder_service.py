@@ -27,6 +27,7 @@ from twinledger.node.content.permits import require_offer
 from twinledger.node.content.surveying import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.resources import Resources
+from twinledger.node.services.peer_service import recognize
 from twinledger.v1 import holder_service_pb2 as pb
 from twinledger.v1.peer_service_pb2 import PeerHello
 
@@ -100,7 +101,7 @@ class HolderService:
         self, hello: PeerHello, certificate: bytes | None, min_height: int, *, fresh: bool
     ) -> MemberName:
         """Returns the caller's member, once it is its turn and this node has caught up."""
-        await self.shares.turn(self.resources.recognize(hello, certificate), _CALL_COST_S)
+        await self.shares.turn(recognize(self.resources, hello, certificate), _CALL_COST_S)
         try:
             async with asyncio.timeout(FIRST_ANSWER_S):
                 await (self.holdings.fresh if fresh else self.holdings.feed.reached)(min_height)
@@ -110,7 +111,7 @@ class HolderService:
 
     def _member_of(self, hello: PeerHello, certificate: bytes | None) -> MemberName:
         """Returns the member of a node. One that is leaving the consortium has none."""
-        node_id = self.resources.recognize(hello, certificate)
+        node_id = recognize(self.resources, hello, certificate)
         for member, node in load_consortium(self.holdings.chain.newest).nodes:
             if node.node_id == node_id:
                 return member

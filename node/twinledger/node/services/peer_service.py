@@ -208,7 +208,7 @@ class PeerService:
         self, request: pb.ForwardTransactionsRequest, certificate: bytes | None
     ) -> pb.ForwardTransactionsResponse:
         """Accepts transactions that a follower's clients submitted."""
-        follower = self._recognize(request.hello, certificate)
+        follower = recognize(self.resources, request.hello, certificate)
         if follower in self.replica.transport.peers:  # its clients wait for their outcomes
             self.replica.transport.peers[follower].outbox.holding.hurry()
         most = [max(_REFUSED_COST_S, _REFUSED_BYTE_COST_S * len(r)) for r in request.transactions]
@@ -233,7 +233,7 @@ class PeerService:
         self, request: pb.FetchSnapshotRequest, certificate: bytes | None
     ) -> AsyncIterator[pb.FetchSnapshotResponse]:
         """Sends a snapshot, with one chunk in memory at a time."""
-        with self._fetches[self._recognize(request.hello, certificate)]:
+        with self._fetches[recognize(self.resources, request.hello, certificate)]:
             # In threads: a manifest may have megabytes.
             files = await asyncio.to_thread(
                 self.resources.folder.snapshots.find, request.snapshot_id
@@ -242,7 +242,7 @@ class PeerService:
             yield pb.FetchSnapshotResponse(manifest=manifest)
             for number in range(request.first_chunk, len(files.manifest.chunks)):
                 # The peer may have been removed or shut out since.
-                self._recognize(request.hello, certificate)
+                recognize(self.resources, request.hello, certificate)
                 chunk = await asyncio.to_thread(files.served_chunk, number)
                 yield pb.FetchSnapshotResponse(chunk=chunk)
 
@@ -251,7 +251,7 @@ class PeerService:
         self, request: pb.GetCertificatesRequest, certificate: bytes | None
     ) -> bytes:
         """Returns the certificates that another node has missed."""
-        node = self._recognize(request.hello, certificate)
+        node = recognize(self.resources, request.hello, certificate)
         return await self._read_for(node, self.proofs.certificates, request.after_size)
 
     @rpc(Audience.NODES, FIELDS)
@@ -259,7 +259,7 @@ class PeerService:
         self, request: pb.GetConsistencyRequest, certificate: bytes | None
     ) -> bytes:
         """Returns the consistency proof between two heads."""
-        node, first = self._recognize(request.hello, certificate), request.first_size
+        node, first = recognize(self.resources, request.hello, certificate), request.first_size
         return await self._read_for(node, self.proofs.consistency, first, request.second_size)
 
     @rpc(Audience.NODES, FIELDS)
@@ -267,13 +267,13 @@ class PeerService:
         self, request: pb.GetExecutedRequest, certificate: bytes | None
     ) -> bytes:
         """Returns a block with its inclusion proof under a head."""
-        node = self._recognize(request.hello, certificate)
+        node = recognize(self.resources, request.hello, certificate)
         return await self._read_for(node, self.proofs.executed, request.height, request.size)
 
     @rpc(Audience.NODES, LISTS)
     async def get_state(self, request: pb.GetStateRequest, certificate: bytes | None) -> bytes:
         """Returns values of the state after a block, with their proofs."""
-        node = self._recognize(request.hello, certificate)
+        node = recognize(self.resources, request.hello, certificate)
         return await self._read_for(node, self.proofs.state, request.height, request.keys)
 
     async def _read_for(
@@ -359,38 +359,11 @@ class PeerService:
 
     async def _greet(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
         """Admits a peer that opens a stream, unless it reports less progress than before."""
-        node_id = self._recognize(hello, certificate)
+        node_id = recognize(self.resources, hello, certificate)
         await self._turn(self.question_shares, node_id, _GREETING_COST_S)
         self.resources.records.check(node_id, certificate)  # it may have been removed meanwhile
         self.resources.check_greeting(node_id, hello)
         return node_id
-
-    def _recognize(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
-        """Returns the calling node, after checking its chain, certificate and protocol version.
-
-        It does not check the log position in the hello, which may be older than messages that came
-        over the stream meanwhile. That is safe, because only streams carry votes.
-        """
-        node_id = NodeId(hello.node_id)
-        if hello.chain_id != self.resources.folder.chain_id:
-            raise LedgerError(Code.WRONG_CHAIN, "the peer orders another chain")
-        self._check_record(hello, certificate)
-        if hello.protocol_version != PROTOCOL_VERSION:
-            raise LedgerError(
-                Code.PEER_MISMATCH, f"it speaks protocol version {hello.protocol_version}"
-            )
-        return node_id
-
-    def _check_record(self, hello: pb.PeerHello, certificate: bytes | None) -> None:
-        """Refuses a node that has no record, with EPOCH_OVER if it is of an earlier epoch."""
-        try:
-            self.resources.records.check(NodeId(hello.node_id), certificate)
-        except LedgerError as error:
-            now = self.resources.hello().epoch
-            if error.code is Code.PEER_UNKNOWN and hello.epoch < now:
-                detail = f"{hello.node_id[:64]} knows of epoch {hello.epoch}, this is epoch {now}"
-                raise LedgerError(Code.EPOCH_OVER, detail) from error
-            raise
 
     def _ended(self, sender: NodeId | None) -> None:
         """Notifies the core that a peer's last stream has ended, as when the peer was killed.
@@ -471,6 +444,35 @@ class PeerService:
             block = self.replica.blocks.get(entry)
             if entry.index <= self.submission.feed.height + _PREPARED_AHEAD:
                 self.submission.preparation.start(block.within(limits))
+
+
+def recognize(resources: Resources, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
+    """Returns the calling node, after checking its chain, certificate and protocol version.
+
+    It does not check the log position in the hello, which may be older than messages that came
+    over the stream meanwhile. That is safe, because only streams carry votes.
+    """
+    node_id = NodeId(hello.node_id)
+    if hello.chain_id != resources.folder.chain_id:
+        raise LedgerError(Code.WRONG_CHAIN, "the peer orders another chain")
+    _check_record(resources, hello, certificate)
+    if hello.protocol_version != PROTOCOL_VERSION:
+        raise LedgerError(
+            Code.PEER_MISMATCH, f"it speaks protocol version {hello.protocol_version}"
+        )
+    return node_id
+
+
+def _check_record(resources: Resources, hello: pb.PeerHello, certificate: bytes | None) -> None:
+    """Refuses a node that has no record, with EPOCH_OVER if it is of an earlier epoch."""
+    try:
+        resources.records.check(NodeId(hello.node_id), certificate)
+    except LedgerError as error:
+        now = resources.hello().epoch
+        if error.code is Code.PEER_UNKNOWN and hello.epoch < now:
+            detail = f"{hello.node_id[:64]} knows of epoch {hello.epoch}, this is epoch {now}"
+            raise LedgerError(Code.EPOCH_OVER, detail) from error
+        raise
 
 
 def _cost_s(request: pb.ExchangeRequest) -> float:

@@ -12,12 +12,15 @@ from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.node.peers import bounds as peer_bounds
 from twinledger.node.peers.bounds import BOUNDS, check, read_answer
+from twinledger.v1 import holder_service_pb2
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2 import Error
 
 TYPES = [
     kind
-    for method in pb.DESCRIPTOR.services_by_name["PeerService"].methods
+    for file in (pb.DESCRIPTOR, holder_service_pb2.DESCRIPTOR)
+    for service in file.services_by_name.values()
+    for method in service.methods
     for kind in (method.input_type, method.output_type)
 ]
 HASH = bytes(32)
