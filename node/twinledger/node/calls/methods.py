@@ -17,6 +17,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.roles import STAFF, Role
+from twinledger.v1 import ledger_service_pb2
 
 FRAME_BYTES: Final = 64 << 10
 """Room for the other fields of a request that carries transactions or blocks."""
@@ -128,3 +129,13 @@ def page_size(requested: int) -> int:
     if requested > MAX_PAGE:
         raise LedgerError(Code.BAD_REQUEST, f"page_size is at most {MAX_PAGE}")
     return requested or DEFAULT_PAGE
+
+
+def error_message(error: LedgerError) -> ledger_service_pb2.Error:
+    """Renders an error that is one of several results."""
+    return ledger_service_pb2.Error(
+        code=error.code,
+        message=error.message,
+        next_step=error.next_step,
+        retry_after_us=error.retry_after_us,
+    )

@@ -16,12 +16,12 @@ from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
+from twinledger.node.calls.methods import error_message
 from twinledger.node.content.channels import HolderChannels, Lane
 from twinledger.node.content.chores import Chores
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.reconciling import Reconciler
 from twinledger.node.content.surveying import TwinPath
-from twinledger.node.services.rendering import error_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import Content, Holder, find_content
 from twinledger.twins.reading import find_twin

@@ -13,7 +13,7 @@ from twinledger.ledger.heads.evidence import Evidence, decode_evidence
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.calls.authentication import Caller, visibility_of
-from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
+from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
@@ -22,7 +22,7 @@ from twinledger.node.ordering.submission import Outcome, Submission, SubmissionS
 from twinledger.node.ordering.turns import PIECE, Account
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
-from twinledger.node.services.rendering import block_message, error_message, status_message
+from twinledger.node.services.rendering import block_message, status_message
 from twinledger.node.services.simulating import simulate
 from twinledger.storage.chain.past import height_at
 from twinledger.storage.chain.records import Location

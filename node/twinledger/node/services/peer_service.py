@@ -38,7 +38,7 @@ from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.node.calls.intake import CallSender, Closable, Gate
-from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, rpc
+from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized, take_at_most
 from twinledger.node.calls.shares import Shares
 from twinledger.node.certifying.heads import Heads
@@ -49,7 +49,6 @@ from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.resources import Resources
 from twinledger.node.services.peer_proofs import PeerProofs
-from twinledger.node.services.rendering import error_message
 from twinledger.v1 import peer_service_pb2 as pb
 
 FORWARDED: Final = FORWARD_BYTES + FRAME_BYTES

@@ -7,7 +7,6 @@ from typing import Any, Final, cast
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Member
 from twinledger.ledger.block import executed_transactions
-from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
@@ -33,16 +32,6 @@ _SECTIONS: Final = {
     Section.REPORTED: operation_pb2.SECTION_REPORTED,
     Section.DESIRED: operation_pb2.SECTION_DESIRED,
 }
-
-
-def error_message(error: LedgerError) -> ledger_service_pb2.Error:
-    """Renders an error that is one of several results."""
-    return ledger_service_pb2.Error(
-        code=error.code,
-        message=error.message,
-        next_step=error.next_step,
-        retry_after_us=error.retry_after_us,
-    )
 
 
 def status_message(
