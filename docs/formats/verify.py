@@ -97,7 +97,10 @@ def text(raw):
 
 
 def encoded(value):
-    """Encodes the values of histories and receipts: lists, strings, ints, bytes, timestamps."""
+    """Encodes maps with ascending keys, lists, strings, ints, bytes and timestamps."""
+    if isinstance(value, dict):
+        entries = (encoded(key)[1:] + encoded(item) for key, item in value.items())
+        return b"\x09" + struct.pack(">I", len(value)) + b"".join(entries)
     if isinstance(value, list):
         return b"\x08" + struct.pack(">I", len(value)) + b"".join(map(encoded, value))
     if isinstance(value, tuple):
@@ -126,7 +129,14 @@ OUTCOME = {
 CLAIMS = {
     "head": {"block": BLOCK, "consortium": bytes},
     "twin": {"id": str, "twin": TWIN, "leaves": [LEAF]},
-    "property": {"id": str, "twin": TWIN, "key": bytes, "leaf": (LEAF, None), "proof": bytes},
+    "property": {
+        "id": str,
+        "twin": TWIN,
+        "key": bytes,
+        "leaf": (LEAF, None),
+        "proof": bytes,
+        "opening": [bytes],
+    },
     "absent": {"id": str, "block": BLOCK, "proof": bytes},
     "history": {
         "id": str,
@@ -172,7 +182,7 @@ HEAD = {"certificate": bytes, "consistency": bytes}
 def check_form(value, form):
     if isinstance(form, dict):
         need(type(value) is dict, "PROOF_MALFORMED")
-        keys = form.keys() if value.get("effects") else form.keys() - {"effects"}  # never empty
+        keys = form.keys() - {key for key in ("effects", "opening") if not value.get(key)}
         need(value.keys() == keys, "PROOF_MALFORMED")
         for key in keys:
             check_form(value[key], form[key])
@@ -746,6 +756,41 @@ def check_property(claim, head):
         value_hash = twin_value(leaf)
     path = twin_path(claim["key"])
     check_state(twin["property_root"], path, value_hash, claim["proof"], "PROOF_PROPERTY")
+    if "opening" in claim:
+        check_opening(claim, bytes.fromhex(head["origin"].split("/")[1]))
+
+
+CONTENT_HEADER = {"chunks": bytes, "media_type": str, "name": str, "salt": bytes, "size": int}
+MEDIA_TOKEN = r"[A-Za-z0-9][A-Za-z0-9!#$&^_.+-]{0,126}"
+
+
+@reading("PROOF_PROPERTY")
+def check_opening(claim, chain):
+    name = "PROOF_PROPERTY"
+    top, _, path = claim["key"].decode().partition("/")
+    need(top == "content", name)
+    record, (raw, *rest) = read_value(claim["leaf"]["record"])[0], claim["opening"]
+    committed = {
+        "author": record["origin"]["authors"][0],
+        "chain_id": chain,
+        "header": domain("content-header", raw),
+        "path": path,
+        "twin_id": claim["id"],
+    }
+    need(domain("content", encoded(committed)) == record["commitment"], name)
+    header, end = read_value(raw)
+    check_form(header, CONTENT_HEADER)
+    size = header["size"]
+    need(end == len(raw) and len(header["salt"]) == 32 and 0 <= size <= 1 << 34, name)
+    need(len(header["chunks"]) == 32 * -(-size // (1 << 20)), name)
+    need(re.fullmatch(f"({MEDIA_TOKEN}/{MEDIA_TOKEN})?", header["media_type"]), name)
+    need(re.fullmatch(rb"[^\x00-\x1f\x7f/\\]{0,255}", header["name"].encode()), name)
+    if path.startswith("file/"):
+        need(not rest, name)
+    else:
+        (value,) = rest
+        need(read_value(value)[1] == len(value) == size <= 65536, name)
+        need(sha256(value).digest() == header["chunks"], name)
 
 
 def check_absent(claim, head):
@@ -1022,6 +1067,8 @@ def about(raw):
     names = [f"{name} {claim[name]!r}" for name in ("id", "key") if name in claim]
     if "leaf" in claim and claim["leaf"] is None:
         names.append("which it has not")
+    if "opening" in claim:
+        names.append(f"opened to {read_value(claim['opening'][-1])[0]!a}")
     if "receipt" in claim:
         transaction_id, outcome = read_receipt(claim["receipt"])
         names += [transaction_id.hex(), outcome]

@@ -98,6 +98,8 @@ class PropertyClaim:
         key: ``reported/PATH``, ``desired/PATH`` or ``relationship/NAME/TARGET``.
         leaf: The leaf at that key; None claims that there is none.
         proof: The proof of presence or absence under the record's property root.
+        opening: For a leaf ``content/PATH``: the header that it commits to, then the bytes of a
+            private property. A reader adds it to what a node has proven.
     """
 
     kind: ClassVar[str] = "property"
@@ -106,6 +108,7 @@ class PropertyClaim:
     key: bytes
     leaf: DisclosedLeaf | None
     proof: bytes
+    opening: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -153,6 +153,29 @@ def test_the_recipe_for_a_read_token():
     assert token.hex() == case["token"]
 
 
+def test_the_recipe_for_committing_to_content():
+    case = VECTORS["content"]
+    value, salt = bytes.fromhex(case["value"]), bytes.fromhex(case["salt"])
+    labels = {"media_type": "", "name": ""}
+    header = encode({"chunks": sha256(value).digest(), **labels, "salt": salt, "size": len(value)})
+    assert header.hex() == case["header"]
+    committed = {key: case[key] for key in ("author", "path", "twin_id")}
+    committed["chain_id"] = bytes.fromhex(case["chain_id"])
+    committed["header"] = sha256(b"twinledger/v1/content-header\0" + header).digest()
+    assert sha256(b"twinledger/v1/content\0" + encode(committed)).hexdigest() == case["commitment"]
+
+
+def test_the_statement_of_a_holder():
+    case, key = VECTORS["content"], SigningKey(bytes.fromhex(VECTORS["signing"]["seed"]))
+    statement = case["statement"]
+    numbers = ("destroyed", "height", "holds", "missing", "time_us")
+    fields: dict[str, Any] = {name: int(statement[name]) for name in numbers}
+    fields |= {"chain_id": bytes.fromhex(case["chain_id"]), "member": "utility", "problem": ""}
+    body = encode({**fields, "path": case["path"], "twin_id": case["twin_id"]})
+    assert body.hex() == statement["body"]
+    assert key.sign(b"twinledger/v1/sign-holding\0" + body).signature.hex() == statement["signature"]
+
+
 def test_the_leaf_of_a_policy():
     """Two rules by path, and the sign-off of handing over."""
     case = VECTORS["policy"]

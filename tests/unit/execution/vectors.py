@@ -28,6 +28,8 @@ from twinledger.consortium.witnesses import Witness, WitnessSet, certify, witnes
 from twinledger.execution.results import Execution
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode, encode
+from twinledger.ledger.content.header import Header, commitment
+from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import cosign, log_line
@@ -149,6 +151,7 @@ def vectors() -> dict[str, Any]:
         "history_tree": history_tree([genesis, *blocks]),
         "heads": heads([genesis, *blocks]),
         "evidence": evidence(),
+        "content": content(),
         "snapshot": snapshot([genesis, *blocks], chain),
         "disqualification": disqualification(),
         "genesis": {
@@ -436,6 +439,31 @@ def read_token(chain: Chain) -> dict[str, Any]:
         "body": token.body.hex(),
         "signature": token.signature.hex(),
         "token": raw.hex(),
+    }
+
+
+def content() -> dict[str, Any]:
+    """A private value, what the ledger holds of it, and its holder's statement."""
+    about: dict[str, Any] = {"twin_id": "pump-7", "path": "reported/price"}
+    value, salt, author = encode(4200), bytes(range(32)), UTILITY.identity
+    header = Header.describe([value], salt=salt).encode()
+    numbers = {"destroyed": 3, "height": 9, "holds": 5, "missing": 0, "time_us": START_US}
+    signed = Statement(chain_id=CHAIN_ID, member="utility", problem="", **about, **numbers).sign(
+        UTILITY.key
+    )
+    return {
+        **about,
+        "chain_id": CHAIN_ID.hex(),
+        "author": author,
+        "value": value.hex(),
+        "salt": salt.hex(),
+        "header": header.hex(),
+        "commitment": commitment(CHAIN_ID, **about, author=author, header=header).hex(),
+        "statement": {
+            **{name: str(number) for name, number in numbers.items()},
+            "body": signed.body.hex(),
+            "signature": signed.signature.hex(),
+        },
     }
 
 
