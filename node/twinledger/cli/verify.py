@@ -18,10 +18,12 @@ from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.sample_files import parse_samples
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.files import durable
+from twinledger.ledger.content.header import read_chunks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
 from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
@@ -38,9 +40,17 @@ _FAILURES: Final = {
     " earlier point, without it.",
     Code.SAMPLES_DIFFER: "The proof is valid, but the file of samples does not agree with it.",
     Code.NO_HOURLY_TOTALS: "The proof is valid, but it cannot vouch for a file of samples.",
+    Code.FILE_DIFFERS: "The proof is valid, but the file is not the one that it describes.",
+    Code.NO_FILE_PROVEN: "The proof is valid, but it cannot vouch for a file.",
 }
-_OF_VALID_PROOFS: Final = (Code.PROOF_TRUNCATED, Code.SAMPLES_DIFFER, Code.NO_HOURLY_TOTALS)
-"""The failures after which the proof is still evidence: against a recovery, or against samples."""
+_OF_VALID_PROOFS: Final = (
+    Code.PROOF_TRUNCATED,
+    Code.SAMPLES_DIFFER,
+    Code.NO_HOURLY_TOTALS,
+    Code.FILE_DIFFERS,
+    Code.NO_FILE_PROVEN,
+)
+"""The failures after which the proof is still evidence: against a recovery, samples or a file."""
 _FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 
@@ -53,6 +63,7 @@ twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html
 twinledger verify pump-7.proof --trusted-head head.proof --json
 twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
 twinledger verify totals.proof --chain-id 64HEX --samples readings.csv
+twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
 """,
 )
 @click.argument("file", type=click.File("rb"))
@@ -77,6 +88,13 @@ twinledger verify totals.proof --chain-id 64HEX --samples readings.csv
     help="A file of samples: check it against a proof of hourly totals.",
 )
 @click.option(
+    "--file",
+    "attached",
+    type=click.File("rb"),
+    metavar="FILE",
+    help="A file that was attached to a twin: check it against the proof of that file.",
+)
+@click.option(
     "--html",
     "page",
     type=FILE,
@@ -91,6 +109,7 @@ def verify(
     head: BinaryIO | None,
     recovery: BinaryIO | None,
     samples: BinaryIO | None,
+    attached: BinaryIO | None,
     page: Path | None,
     as_json: bool,
 ) -> None:
@@ -114,6 +133,8 @@ def verify(
     )
     with _reporting_failure(as_json=as_json):
         proven = _check(inputs)
+        if attached is not None:
+            proven = with_file(proven, Path(_name(attached)).name, read_chunks(attached))
     if page is not None:
         html = verify_page.render(proven, inputs, list(_details(proven)), time.time_ns() // 1000)
         with _page_errors(page):
@@ -239,6 +260,8 @@ def _details(proven: Proven) -> Iterator[str]:
             yield from (_leaf_line(twin, leaf) for leaf in twin.get(kind.plural, ()))
     if leaf := facts.get("leaf"):
         yield _leaf_line(facts["twin"], leaf)
+    if opening := facts.get("opening"):
+        yield f"Opened: {_json_text(opening)}"
     for period in facts.get("totals", {}).get("periods", ()):
         figures = {key: period[key] for key in ("count", "min", "max", "sum", "digest")}
         span = f"From {time_text(period['from_us'])} to {time_text(period['to_us'])}"

@@ -118,7 +118,7 @@ Text in quotation marks is quoted from the ledger.</p>
 <section><h2>What was trusted</h2>
 {_trusted(proven, inputs)}</section>
 <section><h2>How to check it again</h2>
-{_again(inputs)}</section>
+{_again(proven, inputs)}</section>
 {end}<h2>Technical details</h2>
 <ul class="details">
 {technical}
@@ -145,7 +145,7 @@ holds only if it is the one that the companies themselves name. Anybody can inve
 id that came with the proof shows nothing.</p>"""
 
 
-def _again(inputs: Inputs) -> str:
+def _again(proven: Proven, inputs: Inputs) -> str:
     files = [("Proof file", "", inputs.proof)]
     if inputs.head is not None:
         files.append(("Earlier proof", "--trusted-head ", inputs.head))
@@ -153,11 +153,14 @@ def _again(inputs: Inputs) -> str:
         files.append(("Recovery file", "--recovery ", inputs.recovery))
     if inputs.samples is not None:
         files.append(("Samples", "--samples ", inputs.samples))
+    listed = [(role, option, file.label, file.sha256) for role, option, file in files]
+    if checked := proven.claim.facts.get("checked_file"):
+        listed.append(("Checked file", "--file ", checked["name"], checked["sha256"]))
     rows = [
-        (role, f"{_text(name(file.label))}, with the SHA-256<br><code>{file.sha256}</code>")
-        for role, _, file in files
+        (role, f"{_text(name(label))}, with the SHA-256<br><code>{digest}</code>")
+        for role, _, label, digest in listed
     ]
-    arguments = " ".join(option + _argument(file.label) for _, option, file in files)
+    arguments = " ".join(option + _argument(label) for _, option, label, _ in listed)
     return f"""<p>This page is a report, and could have been edited. The evidence is the proof file.
 Ask the companies for their chain id, put it in place of CHAIN_ID, and run this. It needs no
 network.</p>

@@ -6,7 +6,7 @@ proof.save("pump-7.proof")
 
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,14 +14,19 @@ from twinledger.arguments.checking import checked, checked_methods
 from twinledger.arguments.forms import Count, Time
 from twinledger.client.wire import microseconds, request
 from twinledger.files import durable
+from twinledger.ledger.content.header import read_chunks
+from twinledger.ledger.content.reference import content_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.verify import trusted_head, verify
+from twinledger.proofs.claims import PropertyClaim
+from twinledger.proofs.verify import check_claim, trusted_head, verify
+from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.models import model_key
 from twinledger.twins.range_totals import covering_keys
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -29,10 +34,17 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A request for a proof; the functions of this module build it."""
+    """A request for a proof; the functions of this module build it.
+
+    Attributes:
+        kind: The claim that is asked for.
+        fields: The fields of its request.
+        opens: Whether the proof is to disclose the private value or file whose record it proves.
+    """
 
     kind: str
     fields: dict[str, Any]
+    opens: bool = False
 
     def to_message(self, trusted_size: int) -> pb.ProveRequest:
         """Returns the protobuf request.
@@ -79,6 +91,18 @@ def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     `command/NAME/#NUMBER`.
     """
     return Question("property", {"twin_id": twin_id, "key": key, "height": at})
+
+
+@checked
+def content(twin_id: str, path: str, *, at: int | None = None) -> Question:
+    """Asks for a private value or a file: `reported/PATH`, `desired/PATH` or `file/NAME`.
+
+    Only a reader gets this proof. It discloses the value, or the file's size, type, name and
+    hashes, to whoever is given it, and stays valid after an erasure. For the ledger's record alone
+    ask `twin_property` for the key `content/PATH`.
+    """
+    key = content_leaf_key(content_path(path))
+    return Question("property", {"twin_id": twin_id, "key": key, "height": at}, opens=True)
 
 
 @checked
@@ -215,6 +239,16 @@ class Proof:
         else:
             durable.replace(target, self.raw)
 
+    def check_file(self, path: str | os.PathLike[str]) -> None:
+        """Checks that a file is the one that this proof describes.
+
+        Raises:
+            LedgerError: FILE_DIFFERS; NO_FILE_PROVEN if the proof is about something else.
+            OSError: it cannot be read.
+        """
+        with Path(path).open("rb") as file:
+            with_file(self.proven, Path(path).name, read_chunks(file))
+
     @property
     def trusted_head(self) -> TrustedHead | None:
         """The head at which later proofs may start, if this is the proof of a head."""
@@ -233,10 +267,27 @@ def verified(raw: bytes, question: Question, chain_id: bytes, trusted: TrustedHe
     return Proof(raw, proven)
 
 
+def with_opening(proof: Proof, opening: Sequence[bytes]) -> Proof:
+    """Adds the header of content, and the bytes of a private value, to the proof of its record.
+
+    Raises:
+        LedgerError: PROOF_PROPERTY unless the record commits to them.
+    """
+    bundle = Bundle.decode(proof.raw)
+    if not isinstance(bundle.claim, PropertyClaim):
+        raise LedgerError(Code.PROOF_PROPERTY, "it proves no private value or file")
+    claim = replace(bundle.claim, opening=tuple(opening))
+    checked_claim = check_claim(claim, proof.proven.certificate.checkpoint)
+    proven = replace(proof.proven, disclosed=claim, claim=checked_claim)
+    return Proof(replace(bundle, claim=claim).encode(), proven)
+
+
 def answers(claim: Any, question: Question) -> bool:
     """Returns whether a claim answers the question."""
     if claim.kind not in _KINDS.get(question.kind, (question.kind,)):
         return False
+    if getattr(claim, "opening", ()):
+        return False  # a node must not slip a secret into a proof that is meant to be passed on
     fields = {name: value for name, value in question.fields.items() if value is not None}
     return all(_MATCHES[question.kind, name](claim, value) for name, value in fields.items())
 

@@ -59,6 +59,9 @@ def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | No
     """Prints the statements of a saved proof, and how to check it."""
     for sentence in proof.proven.summary[:2]:
         click.echo(sentence)
+    if opening := proof.proven.claim.facts.get("opening"):
+        secret = "the private value" if "value" in opening else "the file's size, name and hashes"
+        click.echo(f"Whoever gets this proof learns {secret}; no erasure takes that back.")
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.
         chain_id = connection.target.trusted.chain_id.hex()

@@ -111,6 +111,16 @@ PROOFS: dict[Code, Entry] = {
         " in the proof's range, with all digits and in the order of recording.",
         INVALID,
     ),
+    Code.NO_FILE_PROVEN: Entry(
+        "A file can be checked only against a proof of that file",
+        "Ask one of the file's readers for a proof made with `--file`.",
+        INVALID,
+    ),
+    Code.FILE_DIFFERS: Entry(
+        "The file is not the one that the proof describes",
+        "Do not rely on the file: it was altered, cut short, or is another version.",
+        INVALID,
+    ),
     Code.PROOF_TOO_LARGE: Entry(
         "The proof would be larger than a proof file may be",
         "Ask for less: one property, or the twin without its history.",

@@ -16,6 +16,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.ledger.untrusted import quoted
 from twinledger.proofs.checking import leaves
+from twinledger.proofs.checking.openings import with_opening
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as, read_consortium
@@ -92,9 +93,10 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
     had = "had nothing" if leaf is None else "had this"
     statements = (*introduction(header, twin), f"At exactly {quoted(key)} it {had}.")
     facts = {"twin": twin_facts(twin), "key": key}
-    return CheckedClaim(
+    checked = CheckedClaim(
         header, statements, (TRUTH_NOT_PROVEN, OTHERS_HIDDEN), {**facts, "leaf": leaf}
     )
+    return with_opening(checked, claim, head) if claim.opening else checked
 
 
 def _check_leaf_key(key: bytes) -> None:

@@ -62,7 +62,7 @@ def _property(twin_id: str, leaf: dict[str, Any]) -> str:
 def _no_property(twin_id: str, key: str) -> str:
     section, _, path = key.partition("/")
     target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
-    caveat = f"longer names, beginning {name(path)}/, are not covered"
+    caveat = f"longer names, beginning {name(path)}/, and private values are not covered"
     if "/" in path:
         caveat += "; nor is an entry of a table that is stored under a shorter name"
     return f"nothing as {target} ({caveat})"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
+from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
@@ -172,12 +173,27 @@ def _origin(words: LeafWords, leaf: Facts) -> str:
 
 def _property(claim: claims.PropertyClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
     words = words_at(facts["key"])
-    if leaf := facts["leaf"]:
+    leaf = facts["leaf"]
+    if claim.opening:
+        held = f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}"
+        yield f"{held}; that record stands for {_opened(claim, facts)}."
+        yield _origin(words._replace(written="It was written by"), leaf)
+    elif leaf:
         yield f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}."
         yield _origin(words, leaf)
     else:
         yield f"On {_when(header)} the ledger held {words.absent(claim.id, facts['key'])}."
     yield f"At that time {_standing(facts['twin'])}."
+
+
+def _opened(claim: claims.PropertyClaim, facts: Facts) -> str:
+    opening = facts["opening"]
+    if "value" in opening:
+        return f"the value {value(decode(claim.opening[1]))}"
+    size = plural(opening["size"], "byte", "bytes")
+    if file := facts.get("checked_file"):
+        return f"exactly the {size} of the file {name(file['name'])}"
+    return f"a file of {size}, which is not part of this proof"
 
 
 def _parts(_: claims.PartsClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:

@@ -1,0 +1,91 @@
+"""Checks what a reader discloses of a private property or a file, against the proven commitment.
+
+A node proves only the ledger's record. The opening needs no holder, so it outlives an erasure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from hashlib import sha256
+from typing import Any, Final
+
+from twinledger.ledger.canonical import decode
+from twinledger.ledger.content.header import Header, open_header
+from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.json_form import value_to_json
+from twinledger.proofs.checking.result import CheckedClaim, Proven
+from twinledger.proofs.claims import Claim, PropertyClaim
+from twinledger.twins import state_kinds
+
+_UNCHECKED: Final = "That a private value fits the twin's model: the ledger never saw it."
+_NO_FILE: Final = "That any file you were given is this one: check it with --file."
+_KEPT: Final = "That any company still has it, or that whoever passed this on was allowed to."
+
+
+def reference_of(claim: Claim) -> Reference | None:
+    """Returns the version of content whose record a checked claim proves, if it is such a claim."""
+    if not isinstance(claim, PropertyClaim) or claim.leaf is None:
+        return None
+    if not claim.key.startswith(state_kinds.CONTENT.prefix):
+        return None
+    [content] = state_kinds.twin_content(claim.id, [(claim.key, claim.leaf.record)])["contents"]
+    reference: Reference = content.reference
+    return reference
+
+
+def with_opening(checked: CheckedClaim, claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
+    """Checks the opening of a claim whose leaf was checked, and adds it to the result.
+
+    Raises:
+        LedgerError: PROOF_PROPERTY.
+    """
+    try:
+        facts = _opened(claim, bytes.fromhex(head.origin.split("/")[1]))
+    except LedgerError:
+        detail = "the private value or file in it is not one that the ledger vouches for"
+        raise LedgerError(Code.PROOF_PROPERTY, detail) from None
+    return CheckedClaim(
+        checked.header,
+        (*checked.statements, "The opening in this file matches its commitment."),
+        (*checked.not_proven, _UNCHECKED if "value" in facts else _NO_FILE, _KEPT),
+        {**checked.facts, "opening": facts},
+    )
+
+
+def _opened(claim: PropertyClaim, chain_id: bytes) -> dict[str, Any]:
+    reference = reference_of(claim)
+    if reference is None or len(claim.opening) != (1 if reference.is_file else 2):
+        raise LedgerError(Code.MALFORMED)
+    header = open_header(chain_id, reference, claim.opening[0])
+    if reference.is_file:
+        return {"size": header.size, "media_type": header.media_type, "name": header.name}
+    header.check_whole(claim.opening[1:])
+    return {"value": value_to_json(decode(claim.opening[1]))}
+
+
+def with_file(proven: Proven, name: str, pieces: Iterable[bytes]) -> Proven:
+    """Checks a file's bytes against a verified proof, and returns the result with that fact added.
+
+    Raises:
+        LedgerError: FILE_DIFFERS; NO_FILE_PROVEN if the proof is about something else.
+    """
+    claim, checked = proven.disclosed, proven.claim
+    if not isinstance(claim, PropertyClaim) or len(claim.opening) != 1:
+        raise LedgerError(Code.NO_FILE_PROVEN)
+    digest = sha256()
+
+    def hashed() -> Iterator[bytes]:
+        for piece in pieces:
+            digest.update(piece)
+            yield piece
+
+    try:
+        Header.decode(claim.opening[0]).check_whole(hashed())
+    except LedgerError:
+        raise LedgerError(Code.FILE_DIFFERS) from None
+    facts = {**checked.facts, "checked_file": {"name": name, "sha256": digest.hexdigest()}}
+    limits = tuple(each for each in checked.not_proven if each != _NO_FILE)
+    return replace(proven, claim=replace(checked, facts=facts, not_proven=limits))
