@@ -668,7 +668,7 @@ def twin_value(leaf):
 TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 # The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
-    r"(reported|desired|telemetry)(/[A-Za-z0-9_.-]{1,64}){1,16}"
+    r"(reported|desired|telemetry|content/(reported|desired|file))(/[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
     r"|command(/[A-Za-z0-9_.-]{1,64}){1,16}/#[1-9][0-9]{0,18}"
 ).encode()
@@ -680,7 +680,7 @@ TOTALS_KEY = (
 STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
     rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals"
-    rb"|command-list|rule|rule-version|acceptance|accepted|fired)/"
+    rb"|command-list|content-version|rule|rule-version|acceptance|accepted|fired)/"
 )
 
 

@@ -173,7 +173,9 @@ def test_the_statement_of_a_holder():
     fields |= {"chain_id": bytes.fromhex(case["chain_id"]), "member": "utility", "problem": ""}
     body = encode({**fields, "path": case["path"], "twin_id": case["twin_id"]})
     assert body.hex() == statement["body"]
-    assert key.sign(b"twinledger/v1/sign-holding\0" + body).signature.hex() == statement["signature"]
+    assert (
+        key.sign(b"twinledger/v1/sign-holding\0" + body).signature.hex() == statement["signature"]
+    )
 
 
 def test_the_leaf_of_a_policy():
