@@ -761,7 +761,7 @@ def check_property(claim, head):
 
 
 CONTENT_HEADER = {"chunks": bytes, "media_type": str, "name": str, "salt": bytes, "size": int}
-MEDIA_TOKEN = r"[A-Za-z0-9][A-Za-z0-9!#$&^_.+-]{0,126}"
+MEDIA_PART = r"[A-Za-z0-9][A-Za-z0-9!#$&^_.+-]{0,126}"
 
 
 @reading("PROOF_PROPERTY")
@@ -783,7 +783,7 @@ def check_opening(claim, chain):
     size = header["size"]
     need(end == len(raw) and len(header["salt"]) == 32 and 0 <= size <= 1 << 34, name)
     need(len(header["chunks"]) == 32 * -(-size // (1 << 20)), name)
-    need(re.fullmatch(f"({MEDIA_TOKEN}/{MEDIA_TOKEN})?", header["media_type"]), name)
+    need(re.fullmatch(f"({MEDIA_PART}/{MEDIA_PART})?", header["media_type"]), name)
     need(re.fullmatch(rb"[^\x00-\x1f\x7f/\\]{0,255}", header["name"].encode()), name)
     if path.startswith("file/"):
         need(not rest, name)
