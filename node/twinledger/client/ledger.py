@@ -10,7 +10,7 @@ from twinledger.client.access import AccessControl
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.contents import Contents
-from twinledger.client.content.opening import Opener
+from twinledger.client.content.opening import Opener, opened_proof
 from twinledger.client.identities import Identities
 from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
@@ -219,7 +219,8 @@ class Ledger:
         Raises:
             LedgerError: the node's refusal, such as TWIN_NOT_FOUND, PRUNED or NOT_CERTIFIED; any
                 error of `twinledger verify`; PROOF_TRUNCATED if a recovery cut off the `trusted`
-                head; PROOF_INVALID if the proof answers another question.
+                head; PROOF_INVALID if the proof answers another question. For `proofs.content`,
+                the errors of `Contents.get`.
         """
         message = question.to_message(trusted.size if trusted else 0)
 
@@ -228,7 +229,10 @@ class Ledger:
                 raw = (await node.ledger.Prove(message, timeout=seconds)).bundle
                 return await asyncio.to_thread(verified, raw, question, self.chain_id, trusted)
 
-        return await self._session.read(attempt, timeout_seconds)
+        proof = await self._session.read(attempt, timeout_seconds)
+        if question.opens:
+            return await opened_proof(proof, self._opener, timeout_seconds)
+        return proof
 
     async def submit_many(
         self,

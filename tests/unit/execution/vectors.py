@@ -447,7 +447,7 @@ def content() -> dict[str, Any]:
     about: dict[str, Any] = {"twin_id": "pump-7", "path": "reported/price"}
     value, salt, author = encode(4200), bytes(range(32)), UTILITY.identity
     header = Header.describe([value], salt=salt).encode()
-    numbers = {"destroyed": 3, "height": 9, "holds": 5, "missing": 0, "time_us": START_US}
+    numbers: Any = {"destroyed": 3, "height": 9, "holds": 5, "missing": 0, "time_us": START_US}
     signed = Statement(chain_id=CHAIN_ID, member="utility", problem="", **about, **numbers).sign(
         UTILITY.key
     )

@@ -15,6 +15,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, most_telling
 from twinledger.client.content.private_paths import PrivatePaths
+from twinledger.client.proofs import Proof, with_opening
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.twins import Twin, TwinUpdate
@@ -23,6 +24,7 @@ from twinledger.ledger.content.header import open_header
 from twinledger.ledger.content.reference import Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
+from twinledger.proofs.checking.openings import content_of
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
 from twinledger.v1.content_service_pb2 import HeldContent, ReadHeadersRequest
@@ -197,6 +199,27 @@ class Opener:
                 search.end(OpenedContent(reference, error=failure))
             else:
                 search.failures[reference].append(failure)
+
+
+async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> Proof:
+    """Returns the proof of a record with the header, and the value, that a holder gives for it.
+
+    Raises:
+        LedgerError: CONTENT_NOT_FOUND; BAD_CONTENT; the reason why it cannot be read.
+    """
+    content = content_of(proof.proven.disclosed)
+    if content is None:
+        path = proof.proven.claim.facts["key"].partition("/")[2]
+        raise LedgerError(Code.CONTENT_NOT_FOUND, path)
+    reference = content.reference
+    opened = (await opener.open({reference: present_holders(content)}, seconds))[reference]
+    if opened.error is not None:
+        raise opened.error
+    value = [] if reference.is_file else [canonical.encode(opened.value)]
+    try:
+        return with_opening(proof, [opened.header, *value])
+    except LedgerError:  # the bytes were checked already
+        raise LedgerError(Code.BAD_CONTENT, f"the author of {reference} stored no value") from None
 
 
 class _Search:

@@ -12,28 +12,29 @@ from typing import Any, Final
 
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.content.header import Header, open_header
-from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.json_form import value_to_json
 from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.claims import Claim, PropertyClaim
 from twinledger.twins import state_kinds
+from twinledger.twins.content.records import Content
 
 _UNCHECKED: Final = "That a private value fits the twin's model: the ledger never saw it."
 _NO_FILE: Final = "That any file you were given is this one: check it with --file."
 _KEPT: Final = "That any company still has it, or that whoever passed this on was allowed to."
 
 
-def reference_of(claim: Claim) -> Reference | None:
-    """Returns the version of content whose record a checked claim proves, if it is such a claim."""
+def content_of(claim: Claim) -> Content | None:
+    """Returns the record of content that a checked claim proves, if it is such a claim."""
     if not isinstance(claim, PropertyClaim) or claim.leaf is None:
         return None
     if not claim.key.startswith(state_kinds.CONTENT.prefix):
         return None
-    [content] = state_kinds.twin_content(claim.id, [(claim.key, claim.leaf.record)])["contents"]
-    reference: Reference = content.reference
-    return reference
+    leaves = state_kinds.twin_content(claim.id, [(claim.key, claim.leaf.record)])
+    content: Content = leaves["contents"][0]
+    return content
 
 
 def with_opening(checked: CheckedClaim, claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
@@ -56,11 +57,11 @@ def with_opening(checked: CheckedClaim, claim: PropertyClaim, head: Checkpoint) 
 
 
 def _opened(claim: PropertyClaim, chain_id: bytes) -> dict[str, Any]:
-    reference = reference_of(claim)
-    if reference is None or len(claim.opening) != (1 if reference.is_file else 2):
+    content = content_of(claim)
+    if content is None or len(claim.opening) != (1 if is_file(content.path) else 2):
         raise LedgerError(Code.MALFORMED)
-    header = open_header(chain_id, reference, claim.opening[0])
-    if reference.is_file:
+    header = open_header(chain_id, content.reference, claim.opening[0])
+    if is_file(content.path):
         return {"size": header.size, "media_type": header.media_type, "name": header.name}
     header.check_whole(claim.opening[1:])
     return {"value": value_to_json(decode(claim.opening[1]))}
