@@ -11,7 +11,9 @@ import pytest
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeLedger, FakeNode
 from tests.unit.proofs.cases import Case, cases, world
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import transaction_id
+from twinledger.proofs.building.reads import parts_claim
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import TransactionClaim
 from twinledger.v1 import transaction_pb2
@@ -45,6 +47,9 @@ def test_the_file_is_written_once_it_is_verified(
     name: str, arguments: list[str], node: FakeNode, talk: Run, run: Run, tmp_path: Path
 ):
     node.ledger.bundles.append(CASES[f"{name} from genesis"].raw)
+    if name == "no property":  # the command then asks whether it is private
+        builder = world().builder()
+        node.ledger.bundles.append(builder.bundle(parts_claim(builder, {TwinId("pump-7"): []})))
     out = tmp_path / "a.proof"
     done = talk("twin", "prove", *arguments, "--out", out)
     assert done.exit_code == 0, done.output

@@ -1,6 +1,6 @@
 """The shared parts of the commands that write a proof: options, request and output."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -34,9 +34,16 @@ def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def write_proof(
-    question: Question, head: Path | None, out: Path, connection: Connection, *, as_json: bool
+    question: Question | Callable[[Ledger, TrustedHead | None], Awaitable[Proof]],
+    head: Path | None,
+    out: Path,
+    connection: Connection,
+    *,
+    as_json: bool,
 ) -> None:
     """Requests a proof, verifies it, writes it, and prints what it proves.
+
+    `question` may be a function that requests the proof, if that takes several questions.
 
     Raises:
         LedgerError: no node can prove it, or the proof is invalid.
@@ -45,7 +52,9 @@ def write_proof(
     trusted = None if head is None else TrustedHead.load(head)
 
     async def work(ledger: Ledger) -> Proof:
-        return await ledger.prove(question, trusted=trusted)
+        if isinstance(question, Question):
+            return await ledger.prove(question, trusted=trusted)
+        return await question(ledger, trusted)
 
     proof = connection.run(work)
     save_proof(proof, out)

@@ -1,5 +1,6 @@
 """`twinledger twin prove`: write a file that proves a claim about a twin."""
 
+from functools import partial
 from pathlib import Path
 
 import click
@@ -8,7 +9,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
-from twinledger.client import Ledger, Question, Timestamp, proofs
+from twinledger.client import Code, Ledger, LedgerError, Proof, Timestamp, TrustedHead, proofs
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.names import Section
 from twinledger.twins.content.records import content_leaf_key
@@ -82,21 +83,33 @@ def prove(
     elif file_name is not None:
         question = proofs.content(twin_id, f"{FILE}/{file_name}", at=height)
     elif path is not None:
-        question = connection.run(lambda ledger: _about_property(ledger, twin_id, path, height))
+        request = partial(_prove_property, twin_id, path, height)
+        write_proof(request, head, out, connection, as_json=as_json)
+        return
     else:
         question = proofs.twin(twin_id, at=height)
     write_proof(question, head, out, connection, as_json=as_json)
 
 
-async def _about_property(ledger: Ledger, twin_id: str, path: str, height: int | None) -> Question:
-    """Returns the question for a key of a twin, or for the private value at that path."""
+async def _prove_property(
+    twin_id: str, path: str, height: int | None, ledger: Ledger, trusted: TrustedHead | None
+) -> Proof:
+    """Proves a key of a twin; or, if no public value is there, the private value at that path."""
     prefixes = tuple(prefix.decode() for prefix in TABLE.by_leaf_prefix)
     key = path if path.startswith(prefixes) else f"reported/{path}"
-    plain = proofs.twin_property(twin_id, key, at=height)
-    if key.partition("/")[0] not in tuple(Section):
-        return plain
-    wanted = {twin_id: [key, content_leaf_key(key)]}
-    parts = (await ledger.prove(proofs.parts(wanted, at=height))).proven.claim.facts["twins"]
-    if any(twin["contents"] and not twin["properties"] for twin in parts):
-        return proofs.content(twin_id, key, at=height)
-    return plain
+
+    async def is_private() -> bool:
+        if key.partition("/")[0] not in tuple(Section):
+            return False
+        record = await ledger.prove(proofs.parts({twin_id: [content_leaf_key(key)]}, at=height))
+        return any(twin["contents"] for twin in record.proven.claim.facts["twins"])
+
+    try:
+        proof = await ledger.prove(proofs.twin_property(twin_id, key, at=height), trusted=trusted)
+        if proof.proven.claim.facts["leaf"] is not None or not await is_private():
+            return proof
+    except LedgerError as error:
+        # A caller who may not read everything is often refused the proof of an absence.
+        if error.code is not Code.ACCESS_DENIED or not await is_private():
+            raise
+    return await ledger.prove(proofs.content(twin_id, key, at=height), trusted=trusted)
