@@ -6,6 +6,7 @@ from google.protobuf.descriptor import FileDescriptor, MethodDescriptor
 
 from twinledger.v1 import (
     consortium_service_pb2,
+    content_service_pb2,
     ledger_service_pb2,
     mirror_service_pb2,
     operator_service_pb2,
@@ -15,6 +16,7 @@ from twinledger.v1 import (
 CLIENT_FILES: list[FileDescriptor] = [
     ledger_service_pb2.DESCRIPTOR,
     twin_service_pb2.DESCRIPTOR,
+    content_service_pb2.DESCRIPTOR,
     consortium_service_pb2.DESCRIPTOR,
     mirror_service_pb2.DESCRIPTOR,
     operator_service_pb2.DESCRIPTOR,

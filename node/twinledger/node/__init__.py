@@ -23,7 +23,7 @@ The folders, in the order in which a transaction passes them:
     peers: the streams to the other nodes.
     certifying: signs heads and gathers their certificates.
 
-Beside that path are `snapshots` and `monitoring` (disk, clocks, the leader). `clock`,
-`keys_in_use`, `message_parts` and `open_files` are shared. The layers in pyproject.toml say which
-may import which.
+Beside that path are `snapshots`, `content` (private values and files) and `monitoring` (disk,
+clocks, the leader). `clock`, `keys_in_use`, `message_parts` and `open_files` are shared. The layers
+in pyproject.toml say which may import which.
 """

@@ -25,6 +25,8 @@ from twinledger.node.certifying.divergence import DivergenceFinder
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.restoring import note_changes, opening_height, restore_keeper
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.content.transfers import Transfers
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.disk_watch import DiskWatch
@@ -76,6 +78,8 @@ class Threads:
         """Decodes large messages of other nodes."""
         self.reads = ThreadPoolExecutor(READERS, "reads")
         """Reads the chain for callers."""
+        self.content = ThreadPoolExecutor(READERS, "content")
+        """Checks, encrypts, writes and reads private values and files."""
 
     def shutdown(self) -> None:
         """Ends all threads once their work is done."""
@@ -121,6 +125,9 @@ class Parts:
         self.archive = Archive(resources.configuration.storage.archive)
         self.snapshot_taker = self._build_snapshot_taker()
         self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
+        self.holdings = self._build_holdings()
+        self.transfers = Transfers(self.holdings, resources)
+        self.transfers.follow(diallings(resources))
 
     # Events.
 
@@ -134,6 +141,13 @@ class Parts:
         self.monitors.leader.executed(execution)
         self.replica.applied(Index(height))
         self.proposer.wake()
+        self.transfers.executed(execution.writes)
+
+    def diallings_changed(self) -> None:
+        """Passes new addresses or certificates to the parts that call other nodes."""
+        current = diallings(self._resources)
+        self.replica.transport.follow(current)
+        self.transfers.follow(current)
 
     def _messages_lost(self, peer: NodeId) -> None:
         self.replica.lost(peer)
@@ -286,6 +300,19 @@ class Parts:
                 replica=replica,
                 chain=resources.stores.chain,
             ),
+        )
+
+    def _build_holdings(self) -> Holdings:
+        resources = self._resources
+        return Holdings(
+            chain=resources.stores.chain,
+            chain_id=resources.folder.chain_id,
+            member=resources.member,
+            store=resources.configuration.content_store(resources.folder.chain_id),
+            feed=self.feed,
+            reads=self.reads,
+            clock=self.replica.clock,
+            threads=ReaderThreads(self.threads.content),
         )
 
     def _build_snapshot_taker(self) -> SnapshotTaker:

@@ -15,7 +15,7 @@ from twinledger.credentials.key_files import AskPassphrase, passphrase_of_enviro
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.assembly import Parts, diallings
+from twinledger.node.assembly import Parts
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import KeysLeft
 from twinledger.node.resources import Resources
@@ -106,6 +106,7 @@ class RunningNode:
                 group.create_task(self._follow_transport_keys(), name="transport keys"),
                 group.create_task(parts.snapshot_taker.run(), name="snapshots"),
                 group.create_task(parts.snapshot_fetcher.run(), name="snapshot fetching"),
+                group.create_task(parts.transfers.run(), name="content"),
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),
             ]
@@ -171,7 +172,7 @@ class RunningNode:
 
     def _records_changed(self) -> None:
         self._records_were_changed.set()
-        self.parts.replica.transport.follow(diallings(self.resources))
+        self.parts.diallings_changed()
 
     async def _follow_transport_keys(self) -> None:
         """Keeps the transport keys in use up to date with the key folder and the node records."""
@@ -184,7 +185,7 @@ class RunningNode:
             try:
                 if await self.resources.held.look():
                     changed = True
-                    self.parts.replica.transport.follow(diallings(self.resources))
+                    self.parts.diallings_changed()
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": error.summary})
             # Only after reading the keys, or the ports would need a second new server for them.

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Collection
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -15,14 +16,17 @@ from twinledger.node.assembly import Parts
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
 from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
-from twinledger.node.calls.methods import TRANSACTIONS, Service
+from twinledger.node.calls.methods import FIELDS, TRANSACTIONS, Service
 from twinledger.node.clock import Clock
+from twinledger.node.content.holdings import STREAMS_EACH
 from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
 from twinledger.node.resources import Resources
 from twinledger.node.services.consortium_service import ConsortiumService
+from twinledger.node.services.content_service import ContentService
 from twinledger.node.services.health_service import HealthService, ReflectionService
+from twinledger.node.services.holder_service import HolderService
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.mirror_service import MirrorService
 from twinledger.node.services.operator_service import OperatorService
@@ -91,6 +95,18 @@ def _peer_intake() -> Intake:
     )
 
 
+def _holder_intake() -> Intake:
+    """Returns a separate intake for content, so that a peer's transfers leave room for its votes."""
+    return Intake(
+        FIELDS,
+        bytes_each=_HOLDER_CALLS * FIELDS,
+        bytes_all=_CERTIFICATES * _REQUEST_BYTES_EACH,
+        parties=lambda: _CERTIFICATES,
+        calls_each=_HOLDER_CALLS,
+        calls_all=_CERTIFICATES * _HOLDER_CALLS,
+    )
+
+
 class Ports:
     """The two gRPC ports of a node. They listen from `open` until `close`."""
 
@@ -113,7 +129,7 @@ class Ports:
         names = [proto.full_name for proto in protos]
         self._health = HealthService(frozenset(["", *names]))
         self._clients = self._client_port(for_clients, [*services, ReflectionService(names)], parts)
-        self._peers = self._peer_port(for_peers, _peer_service(resources, parts))
+        self._peers = self._peer_port(for_peers, parts)
         self._credentials_changed = asyncio.Event()
 
     def _client_port(self, port: Port, services: list[Service], parts: Parts) -> ServedPort:
@@ -143,7 +159,8 @@ class Ports:
         address = self._resources.configuration.listen.client
         return ServedPort(port, address, server, self._client_tls, _CLIENT_GRACE_S)
 
-    def _peer_port(self, port: Port, service: PeerService) -> ServedPort:
+    def _peer_port(self, port: Port, parts: Parts) -> ServedPort:
+        service = _peer_service(self._resources, parts)
         peers = Admission(
             intake=_peer_intake(),
             authenticator=None,
@@ -151,13 +168,15 @@ class Ports:
             expect_bytes=self.connections.expect_bytes,
             on_refusal=service.refused,
         )
+        holders = replace(peers, intake=_holder_intake())
+        content = HolderService(self._resources, parts.holdings, parts.transfers)
         server = partial(
             new_server,
             message_bytes=ENTRIES,
             unread_bytes=_PEER_UNREAD_BYTES,
             calls=_PEER_CALLS,
             connections=port.most_at_host,
-            handlers=[service_handler(service, peers)],
+            handlers=[service_handler(service, peers), service_handler(content, holders)],
         )
         address = self._resources.configuration.listen.peer
         return ServedPort(port, address, server, self._peer_tls, _PEER_GRACE_S)
@@ -255,6 +274,7 @@ def _client_services(
             readers=parts.readers,
         ),
         TwinService(chain, Updates(chain), parts.feed, parts.watchers, parts.readers),
+        ContentService(parts.holdings, parts.transfers),
         ConsortiumService(chain, chain_id),
         MirrorService(
             member=resources.member,
@@ -274,6 +294,7 @@ def _client_services(
             connections=connections,
             heads=parts.heads,
             archive=parts.archive,
+            content=parts.holdings.alarms,
             backups=BackupSender(resources.stores, folder.snapshots, folder.genesis),
             started_s=time.monotonic(),
         ),

@@ -12,6 +12,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.certifying import warnings as heads_warnings
 from twinledger.node.certifying.heads import Heads
+from twinledger.node.content.alarms import ContentAlarms
 from twinledger.node.listening.connections import ConnectionWatch
 from twinledger.node.monitoring import validity
 from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
@@ -47,6 +48,7 @@ class OperatorService:
     connections: ConnectionWatch
     heads: Heads
     archive: Archive
+    content: ContentAlarms
     backups: BackupSender
     started_s: float
 
@@ -182,6 +184,7 @@ class OperatorService:
         warnings += self._voter_warnings()
         warnings += self.connections.warnings()
         warnings += self.archive.warnings()
+        warnings += self.content.warnings()
         if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
         elif own := self.resources.records.own:

@@ -1,0 +1,125 @@
+"""Takes content from its author, and has it copied to other holders.
+
+The author's rights are checked against fresh state before anything is written, and again after
+each block. Chunks that arrived stay when a call breaks off, so the next call continues there.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger.content.reference import Staged
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.calls.authentication import Caller, visibility_of
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.content.offering import PROGRESS_S
+from twinledger.node.content.permits import require_staging
+from twinledger.node.content.transfers import Transfers
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.content.store import Item
+from twinledger.twins.content.rights import holders_of
+from twinledger.v1 import content_service_pb2 as pb
+
+MESSAGE_S: Final = 60.0
+"""The deadline for each message of the author: enough for a chunk at 150 kbit/s."""
+_COPIES: Final = 2
+"""The default. One lost disk then loses nothing that was acknowledged."""
+
+Requests = AsyncIterator[pb.StageContentRequest]
+
+
+async def next_request(requests: Requests, part: str) -> pb.StageContentRequest:
+    """Returns the next message, which must have this part.
+
+    Raises:
+        LedgerError: BAD_REQUEST or REQUEST_TIMEOUT.
+    """
+    try:
+        async with asyncio.timeout(MESSAGE_S):
+            request = await anext(requests, None)
+    except TimeoutError:
+        raise LedgerError(Code.REQUEST_TIMEOUT, f"{MESSAGE_S:g} s") from None
+    if request is None or request.WhichOneof("part") != part:
+        raise LedgerError(Code.BAD_REQUEST, f"a {part} was expected next")
+    return request
+
+
+@dataclass(slots=True)
+class Staging:
+    """One call that stages content."""
+
+    holdings: Holdings
+    transfers: Transfers
+    caller: Caller
+    staged: Staged
+    _checked_height: int = -1
+
+    async def run(
+        self, header: bytes, copies: int, requests: Requests
+    ) -> AsyncGenerator[pb.StageContentResponse]:
+        """Yields progress until `copies` holders have the content on disk; 0 is the default."""
+        holdings, reference = self.holdings, self.staged.reference
+        await holdings.fresh()
+        copies = _copies(copies, await holdings.check(self.caller.sender, self._permit))
+        try:
+            item = await holdings.run(
+                self.caller.sender, holdings.store.begin, reference, header, self.staged
+            )
+            async with aclosing(self._receiving(item, requests)) as progress:
+                async for response in progress:
+                    yield response
+        finally:
+            # An erasure may have been executed between the check and the first write.
+            if holdings.feed.height != self._checked_height:
+                self.transfers.review(reference.twin_id, reference.path)
+        yield pb.StageContentResponse(chunks=item.chunks, holders=[holdings.member])
+        if copies > 1:
+            async with aclosing(self.transfers.replicate(self.staged, copies)) as progress:
+                async for response in progress:
+                    yield response
+
+    def _permit(self, state: ChainReader) -> int:
+        """Checks the staging, and returns the number of members that would hold the content."""
+        visibility = visibility_of(self.caller, state)
+        own = self.holdings.member
+        require_staging(state, self.staged, visibility.reader, own, visibility.time_us)
+        self._checked_height = state.applied_height or 0
+        consortium = load_consortium(state)
+        return sum(consortium.member(each) is not None for each in holders_of(self.staged.readers))
+
+    async def _receiving(
+        self, item: Item, requests: Requests
+    ) -> AsyncGenerator[pb.StageContentResponse]:
+        first = item.chunks
+        yield pb.StageContentResponse(chunks=first)
+        receiving = asyncio.create_task(self._receive(item, first, requests))
+        try:
+            while not (await asyncio.wait([receiving], timeout=PROGRESS_S))[0]:
+                yield pb.StageContentResponse(chunks=item.chunks)
+            receiving.result()
+        finally:
+            await cancel_and_wait(receiving)
+
+    async def _receive(self, item: Item, first: int, requests: Requests) -> None:
+        holdings, sender = self.holdings, self.caller.sender
+        for index in range(first, item.header.chunk_count):
+            request = await next_request(requests, "chunk")
+            await self._check_again()
+            await holdings.run(sender, item.append, index, request.chunk)
+        await holdings.run(sender, item.finish)
+        await self._check_again()
+
+    async def _check_again(self) -> None:
+        if self.holdings.feed.height > self._checked_height:
+            await self.holdings.check(self.caller.sender, self._permit)
+
+
+def _copies(wanted: int, holders: int) -> int:
+    if wanted > holders:
+        detail = f"{wanted} copies need as many members among the readers, and there are {holders}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return wanted or min(_COPIES, holders)
