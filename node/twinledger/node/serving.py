@@ -16,9 +16,8 @@ from twinledger.node.assembly import Parts
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
 from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
-from twinledger.node.calls.methods import FIELDS, TRANSACTIONS, Service
+from twinledger.node.calls.methods import TRANSACTIONS, Service
 from twinledger.node.clock import Clock
-from twinledger.node.content.holdings import STREAMS_EACH
 from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
@@ -95,18 +94,6 @@ def _peer_intake() -> Intake:
     )
 
 
-def _holder_intake() -> Intake:
-    """Returns a separate intake for content, so that a peer's transfers leave room for its votes."""
-    return Intake(
-        FIELDS,
-        bytes_each=_HOLDER_CALLS * FIELDS,
-        bytes_all=_CERTIFICATES * _REQUEST_BYTES_EACH,
-        parties=lambda: _CERTIFICATES,
-        calls_each=_HOLDER_CALLS,
-        calls_all=_CERTIFICATES * _HOLDER_CALLS,
-    )
-
-
 class Ports:
     """The two gRPC ports of a node. They listen from `open` until `close`."""
 
@@ -168,7 +155,8 @@ class Ports:
             expect_bytes=self.connections.expect_bytes,
             on_refusal=service.refused,
         )
-        holders = replace(peers, intake=_holder_intake())
+        # An intake of their own, so that transfers never take the room of a peer's votes.
+        holders = replace(peers, intake=_peer_intake())
         content = HolderService(self._resources, parts.holdings, parts.transfers)
         server = partial(
             new_server,

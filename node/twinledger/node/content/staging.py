@@ -57,6 +57,8 @@ class Staging:
     caller: Caller
     staged: Staged
     _checked_height: int = -1
+    _chunks: int = 0
+    """The number of chunks that this node has."""
 
     async def run(
         self, header: bytes, copies: int, requests: Requests
@@ -76,7 +78,7 @@ class Staging:
             # An erasure may have been executed between the check and the first write.
             if holdings.feed.height != self._checked_height:
                 self.transfers.review(reference.twin_id, reference.path)
-        yield pb.StageContentResponse(chunks=item.chunks, holders=[holdings.member])
+        yield pb.StageContentResponse(chunks=self._chunks, holders=[holdings.member])
         if copies > 1:
             async with aclosing(self.transfers.replicate(self.staged, copies)) as progress:
                 async for response in progress:
@@ -94,22 +96,23 @@ class Staging:
     async def _receiving(
         self, item: Item, requests: Requests
     ) -> AsyncGenerator[pb.StageContentResponse]:
-        first = item.chunks
-        yield pb.StageContentResponse(chunks=first)
-        receiving = asyncio.create_task(self._receive(item, first, requests))
+        self._chunks = await self.holdings.run(self.caller.sender, lambda: item.chunks)
+        yield pb.StageContentResponse(chunks=self._chunks)
+        receiving = asyncio.create_task(self._receive(item, requests))
         try:
             while not (await asyncio.wait([receiving], timeout=PROGRESS_S))[0]:
-                yield pb.StageContentResponse(chunks=item.chunks)
+                yield pb.StageContentResponse(chunks=self._chunks)
             receiving.result()
         finally:
             await cancel_and_wait(receiving)
 
-    async def _receive(self, item: Item, first: int, requests: Requests) -> None:
+    async def _receive(self, item: Item, requests: Requests) -> None:
         holdings, sender = self.holdings, self.caller.sender
-        for index in range(first, item.header.chunk_count):
+        for index in range(self._chunks, item.header.chunk_count):
             request = await next_request(requests, "chunk")
             await self._check_again()
             await holdings.run(sender, item.append, index, request.chunk)
+            self._chunks = index + 1
         await holdings.run(sender, item.finish)
         await self._check_again()
 
