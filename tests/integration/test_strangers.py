@@ -32,7 +32,7 @@ from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.node.calls.methods import Audience
-from twinledger.v1 import ledger_service_pb2, peer_service_pb2, twin_service_pb2
+from twinledger.v1 import holder_service_pb2, ledger_service_pb2, peer_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operation_pb2 import Operation, RotateKey
 from twinledger.v1.peer_service_pb2 import FetchSnapshotRequest
@@ -40,7 +40,7 @@ from twinledger.v1.read_token_pb2 import ReadToken
 
 FILES = [*CLIENT_FILES, reflection_pb2.DESCRIPTOR]
 METHODS = methods_of(FILES)
-PEER_METHODS = methods_of([peer_service_pb2.DESCRIPTOR])
+PEER_METHODS = methods_of([peer_service_pb2.DESCRIPTOR, holder_service_pb2.DESCRIPTOR])
 PATHS = {f"{m.containing_service.name}.{m.name}": m for m in METHODS}
 
 Metadata = tuple[tuple[str, str | bytes], ...]
@@ -216,7 +216,7 @@ def test_every_method_answers_only_its_intended_audience(world: World, peer: Sin
     wanted = {**wanted_of_clients(), **wanted_of_peers()}
     outcomes = {name: outcomes_of(world, method) for name, method in PATHS.items()}
     for method in PEER_METHODS:
-        outcomes[f"PeerService.{method.name}"] = {
+        outcomes[f"{method.containing_service.name}.{method.name}"] = {
             kind: call_peer(peer, method, kind) for kind in PEER_CALLERS
         }
     print_table({name: outcomes[name] for name in PATHS})
@@ -253,7 +253,7 @@ def wanted_of_clients() -> dict[str, dict[str, str]]:
 
 
 def wanted_of_peers() -> dict[str, dict[str, str]]:
-    return {f"PeerService.{method.name}": PEER_CALLERS for method in PEER_METHODS}
+    return {f"{m.containing_service.name}.{m.name}": PEER_CALLERS for m in PEER_METHODS}
 
 
 def print_table(outcomes: dict[str, dict[str, str]]) -> None:
