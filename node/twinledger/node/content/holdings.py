@@ -122,15 +122,10 @@ class Holdings:
 
     @asynccontextmanager
     async def writing(self, reference: Reference) -> AsyncIterator[None]:
-        """Waits to be the only task that writes or destroys a version."""
+        """Waits to be the only task that downloads a version."""
         lock = self._writers.setdefault(reference, asyncio.Lock())
         async with lock:
             yield
-
-    def is_writing(self, reference: Reference) -> bool:
-        """Returns whether a task writes or destroys a version now."""
-        lock = self._writers.get(reference)
-        return lock is not None and lock.locked()
 
     def permit_peer(self, reference: Reference, member: MemberName) -> Permit:
         """Returns the permit for sending a version from this node to a member's node."""
