@@ -49,7 +49,7 @@ class Phase:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """The phases idle, plain copy, attach and fetch; each process's peak memory before and after."""
+    """The phases idle, plain copy, attach and fetch; the peak memories before and after."""
 
     phases: list[Phase]
     memory_mb: dict[str, tuple[float, float]]

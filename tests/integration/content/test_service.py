@@ -125,7 +125,7 @@ def test_nothing_is_stored_for_another_header_or_for_more_copies_than_holders(no
 
 
 def test_each_private_value_has_its_own_answer_and_one_that_does_not_fit_is_marked(node):
-    model = model_pb2.Model(id="dtmi:example:Pump;1", dtdl_version=3)
+    model = model_pb2.Model(id="dtmi:utility:Pump;1", dtdl_version=3)
     model.contents.add(name="price").property.quantity.schema.standard = "integer"
     creation = op.register_model(model), op.create_twin("typed", model=model.id)
     assert node.outcome(node.transaction(*creation)) == "COMMITTED"

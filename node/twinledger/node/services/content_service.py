@@ -17,12 +17,11 @@ from twinledger.ledger.content.reference import Reference, Staged, content_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.node.calls.authentication import Caller, visibility_of
-from twinledger.node.calls.methods import FIELDS, LISTS, Audience, rpc
+from twinledger.node.calls.methods import FIELDS, LISTS, Audience, error_message, rpc
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.permits import load_content, require_reader
 from twinledger.node.content.staging import Requests, Staging, next_request
 from twinledger.node.content.transfers import Transfers
-from twinledger.node.services.rendering import error_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.models import model_of
 from twinledger.twins.reading import load_twin
