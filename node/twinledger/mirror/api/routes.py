@@ -9,6 +9,7 @@ from fastapi.responses import HTMLResponse, JSONResponse
 from twinledger.mirror.api import (
     chain,
     consortium,
+    contents,
     events,
     graphs,
     rules,
@@ -21,7 +22,7 @@ from twinledger.mirror.api.page import page
 
 router: Final = APIRouter(prefix="/api/v1", generate_unique_id_function=lambda route: route.name)
 
-for _part in (twins, series, graphs, chain, submitting, events, rules, consortium):
+for _part in (twins, contents, series, graphs, chain, submitting, events, rules, consortium):
     router.include_router(_part.router)
 
 

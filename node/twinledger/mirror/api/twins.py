@@ -13,6 +13,7 @@ from twinledger.mirror.api.answering import ProofOptions, describe, json_answer,
 from twinledger.mirror.api.asking import (
     FILTERS,
     Asker,
+    Asking,
     At,
     FilteringAsker,
     Time,
@@ -22,7 +23,7 @@ from twinledger.mirror.api.asking import (
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving, vouching
-from twinledger.mirror.reading import filters, history, menus, twins
+from twinledger.mirror.reading import contents, filters, history, menus, twins
 from twinledger.mirror.reading.answers import (
     HistoryEntry,
     ListedTwin,
@@ -33,6 +34,7 @@ from twinledger.mirror.reading.answers import (
     Value,
 )
 from twinledger.mirror.reading.filters import time_of
+from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])
 
@@ -119,18 +121,34 @@ async def get_value(
     """Returns one property, or the last sample of a series.
 
     The proof of a current value discloses nothing else. That of an earlier one is the transaction
-    that wrote it.
+    that wrote it. A private value is there for its readers, without a proof.
     """
     keys = filters.keys_of(path)
     whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
     value = next(filter(None, map(whole.values.get, keys)), None)
     if value is None:
-        raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
+        private = next((each for each in whole.contents if each.path in keys), None)
+        if private is None:
+            raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
+        if options.wanted:
+            detail = f"of a private value a mirror proves only the update, {private.number}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return await json_answer(await _private_value(asker, private))
 
     async def prove() -> Proof:
         return (await vouching.for_value(asker.mirror, asker.identity, twin, value)).proof
 
     return await options.answer(value, f"{twin}-{path}", prove)
+
+
+async def _private_value(asker: Asking, record: Content) -> Value:
+    detail = await contents.open_one(asker.mirror, asker.identity, record)
+    if detail.mismatch:  # a `Value` could not say so
+        raise LedgerError(Code.MODEL_VIOLATION, f"{record.reference}; it is under contents/")
+    time_us = record.origin.effective_time_us
+    return Value(
+        record.path, detail.value, time_us, record.number, record.origin, detail.unit, detail.label
+    )
 
 
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))

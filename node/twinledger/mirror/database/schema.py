@@ -27,7 +27,7 @@ from sqlalchemy import (
     true,
 )
 
-VERSION: Final = 3
+VERSION: Final = 4
 """Raise it with every change of the tables."""
 
 TEXT_PREFIX: Final = 64
@@ -143,6 +143,26 @@ series: Final = _table(
     *_origin(),
     Index("series_by_number", "name", "number", "twin_id"),
     _by_text("series_by_text", "name"),
+)
+# Only the records of private values and files. Nothing of their bytes may be in any table.
+contents: Final = _table(
+    "contents",
+    _key("twin_id"),
+    _key("path"),
+    _required("version", BigInteger),
+    _required("commitment"),
+    _required("readers", Text),
+    _required("provider"),
+    _required("erased", Boolean),
+    *_origin(),
+)
+content_holders: Final = _table(
+    "content_holders",
+    _key("twin_id"),
+    _key("path"),
+    _key("member"),
+    _required("since", BigInteger),
+    _required("asked", BigInteger),
 )
 totals: Final = _table(
     "totals",
@@ -349,6 +369,6 @@ subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level 
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
-    *(twin_rules, rule_versions, rule_inputs, rule_acceptances),
+    *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
 )
 HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples, firings, subtrees)

@@ -22,6 +22,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
 from twinledger.twins.access_rules import Permission
+from twinledger.twins.content.records import CONTENTS, Content
 from twinledger.twins.models.records import MODELS, ModelRecord
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import (
@@ -95,6 +96,21 @@ def _relationship(_key: Values, raw: bytes) -> list[Values]:
 def _series(_key: Values, raw: bytes) -> list[Values]:
     *span, origin, _, value = split_leaf(SERIES_FORM, raw)
     return [(*span, *columns(value), *origin_columns(Origin.read(origin)))]
+
+
+def _content(key: Values, raw: bytes) -> list[Values]:
+    content = Content.decode(key[0], key[1], raw)
+    return [
+        (
+            *(content.number, content.commitment.hex(), " ".join(content.readers)),
+            *(content.provider, content.erased, *origin_columns(content.origin)),
+        )
+    ]
+
+
+def _holders(key: Values, raw: bytes) -> list[Values]:
+    holders = Content.decode(key[0], key[1], raw).holders
+    return [(each.member, each.since, each.asked) for each in holders]
 
 
 def _totals_key(name: str) -> Values:
@@ -212,6 +228,10 @@ PROJECTIONS: Final = {
     PROPERTIES: (Projection(schema.properties, _parts(3), _property),),
     RELATIONSHIPS: (Projection(schema.relationships, _parts(3), _relationship),),
     TELEMETRY: (Projection(schema.series, _parts(2), _series),),
+    CONTENTS: (
+        Projection(schema.contents, _parts(2), _content),
+        Projection(schema.content_holders, _parts(2), _holders),
+    ),
     TOTALS: (Projection(schema.totals, _totals_key, _totals),),
     POLICIES: (Projection(schema.rules, _whole, _rules),),
     MODELS: (Projection(schema.models, _whole, _model),),

@@ -14,8 +14,10 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.proofs import proving, vouching
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import content_phrase
 from twinledger.proofs.wording.phrases import listing
 from twinledger.twins.commands import Command
 
@@ -93,6 +95,18 @@ def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
     check = _vouched(visit, vouching.for_value, twin_id, value, with_author=True)
     return Claim(subject, f"{twin_id}-{name}", check, stressed, _units([value.unit]))
+
+
+def of_content(visit: Visit, detail: ContentDetail) -> Claim:
+    """Returns the claim that an author committed to a version of a private value or file."""
+    record = detail.record
+    stressed = content_phrase(record.twin_id, record.path)
+    when = words.moment(record.origin.effective_time_us)
+    subject = f"{words.authors(record.origin.authors)} stored {stressed} for {when}."
+    checked = "The content itself. The mirror has checked it against the proof's commitment."
+    limits = () if detail.refusal else (checked,)
+    stem = f"{record.twin_id}-update-{record.number}"
+    return Claim(subject, stem, _vouched(visit, vouching.for_content, record), stressed, limits)
 
 
 def of_link(visit: Visit, link: Link) -> Claim:

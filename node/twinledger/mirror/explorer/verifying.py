@@ -36,13 +36,18 @@ def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "bu
 
 
 async def _open(visit: Visit, claim: Claim) -> None:
-    with visit.overlay.clear(), ui.dialog() as dialog, elements.line(classes="card"):
+    await explain(visit, claim, dialog(visit, "Verification"))
+
+
+def dialog(visit: Visit, label: str) -> Tag:
+    """Opens the page's one dialog, and returns its empty body."""
+    with visit.overlay.clear(), ui.dialog() as window, elements.line(classes="card"):
         body = Tag("div", "proof", aria_live="polite")
-        elements.button("", dialog.close, "close-dialog", aria_label="Close")
-    dialog.props["aria-label"] = "Verification"
-    dialog.on("keydown", js_handler=_KEEP_FOCUS)
-    dialog.open()
-    await explain(visit, claim, body)
+        elements.button("", window.close, "close-dialog", aria_label="Close")
+    window.props["aria-label"] = label
+    window.on("keydown", js_handler=_KEEP_FOCUS)
+    window.open()
+    return body
 
 
 async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) -> None:

@@ -62,6 +62,14 @@ def count(figure: int, one: str, many: str = "") -> str:
     return f"{figure:,} {noun(figure, one, many)}"
 
 
+def size(count_bytes: int) -> str:
+    """Returns `12 bytes` or `1.5 MB`."""
+    for name, unit in (("GB", 10**9), ("MB", 10**6), ("kB", 10**3)):
+        if count_bytes >= unit:
+            return f"{number(count_bytes / unit)}\N{NO-BREAK SPACE}{name}"
+    return count(count_bytes, "byte")
+
+
 def value(content: CanonicalValue, unit: str = "") -> str:
     """Returns a value with the symbol of its DTDL unit: `6.68 m`."""
     match content:

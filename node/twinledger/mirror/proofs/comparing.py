@@ -24,7 +24,7 @@ from twinledger.ledger.transaction import author_names
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, TwinDetail, is_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
@@ -348,7 +348,8 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
     proven = {
         leaf.key.decode(): proven_leaf(claim.id, leaf)
         for leaf in claim.leaves
-        if leaf.key in keys and not leaf.key.startswith(state_kinds.COMMAND.prefix)
+        if leaf.key in keys
+        and not leaf.key.startswith((state_kinds.COMMAND.prefix, state_kinds.CONTENT.prefix))
     }
     # A series' record names its last write, but the mirror names the write of its last sample.
     # That sample is as it was signed: an int, where the record may have the equal double.
@@ -356,3 +357,17 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         if leaf.span and key in stored and same(stored[key].decoded, leaf.decoded):
             proven[key] = Leaf(stored[key].value, None, leaf.span)
     require_equal(proven, stored, f"the values of {claim.id}")
+    _require_contents(view, twin, [leaf for leaf in claim.leaves if leaf.key in keys])
+
+
+def _require_contents(view: View, twin: TwinDetail, leaves: Sequence[claims.DisclosedLeaf]) -> None:
+    records = state_kinds.twin_content(twin.id, [(leaf.key, leaf.record) for leaf in leaves])
+    proven = {each.path: each for each in records[state_kinds.CONTENT.plural]}
+    subject = f"the private values and files of {twin.id}"
+    if not view.is_past:
+        require_equal(proven, {each.path: each for each in twin.contents}, subject)
+    # Of the past the mirror states only versions, and lacks those that lie too far back.
+    for each in twin.contents:
+        other = proven.get(each.path)
+        version = other and (other.number, other.commitment, other.origin)
+        require_equal(version, (each.number, each.commitment, each.origin), subject)

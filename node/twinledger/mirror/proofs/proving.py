@@ -29,7 +29,7 @@ from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
 from twinledger.mirror.reading import chain, history
-from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.mirror import Mirror, as_mirror, node_calls_per_second
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import (
@@ -49,9 +49,6 @@ from twinledger.v1.twin_service_pb2 import TwinUpdate
 Answer = TypeVar("Answer")
 
 FETCHING_S: Final = 10.0
-_RATE_SHARE: Final = 0.1
-"""The part of the mirror's rate limit at the node that proofs get; transactions get as much. Each
-takes up to four calls, so following always keeps a fifth."""
 _TRANSACTIONS: Final = schema.transactions.c
 _CHANGES: Final = schema.changes.c
 
@@ -66,11 +63,6 @@ class _Attempt:
     question: Question
     check: Callable[[Any], None]
     effect_id: bytes = b""
-
-
-def node_calls_per_second(view: View) -> float:
-    """Returns how many proofs, or transactions, all visitors together may ask of the node."""
-    return load_consortium(view.state).limits.max_requests_per_s * _RATE_SHARE
 
 
 async def prove_value(
@@ -195,15 +187,12 @@ def _with_one_effect(proof: Proof, wanted: bytes) -> Proof:
 
 
 async def _fetch(mirror: Mirror, identity: str, question: Question, rate: float) -> Proof:
-    with await mirror.proofs.take(identity, rate):
+    with await mirror.proofs.take(identity, rate), as_mirror():
         try:
             return await mirror.follower.ledger.prove(question, timeout_seconds=FETCHING_S)
         except LedgerError as error:
             if error.code is Code.TRANSACTION_NOT_FOUND:  # the mirror has it, so it did exist
                 raise LedgerError(Code.PRUNED, "only the mirror has that transaction") from error
-            if CATALOGUE[error.code].status in (entry.UNKNOWN_CALLER, entry.DENIED):
-                detail = f"the node refuses the mirror, not you: {error.summary}"
-                raise LedgerError(Code.CONNECTION_LOST, detail) from error
             raise
 
 

@@ -33,6 +33,7 @@ from twinledger.proofs.claims import (
 )
 from twinledger.queries.updates import updates_of
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content
 from twinledger.twins.effects import Effect
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.records import Action, Origin
@@ -117,6 +118,16 @@ async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> Vouc
         else:
             require_equal(True, each.key in _FIELDS_CHANGED.get(update.kind or "", ()), subject)
     return Vouched(proof, gap)
+
+
+async def for_content(mirror: Mirror, identity: str, content: Content) -> Vouched:
+    """Returns the proof of the update that committed to a version of a private value or file."""
+    proof = await proving.prove_update(mirror, identity, content.twin_id, content.number)
+    update, subject = _update_in(proof, content.twin_id, content.number), str(content.reference)
+    put = update.operation.put_content
+    require_equal((put.path, put.commitment), (content.path, content.commitment), subject)
+    _require_origin(update.origin, content.origin, subject)
+    return Vouched(proof, "")
 
 
 async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouched:

@@ -8,5 +8,6 @@ Read in this order:
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
 * the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
   `chain`, `consortium`, `overview`, and `rules` with `past_values`;
+* `contents`, the one question that also needs the node: private values and files;
 * `sql`, from which the questions about twins are built.
 """

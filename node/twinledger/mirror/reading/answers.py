@@ -15,6 +15,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin
 
 Item_co = TypeVar("Item_co", covariant=True)
@@ -136,6 +137,8 @@ class TwinDetail:
         properties: Ordered by key.
         series: Ordered by name.
         commands: Its newest requests. In the past, only those that have not changed since.
+        contents: The records of its private values and files, by path, without values. Their
+            readers, holders and erasures are those of now.
         outgoing: Its relationships, by name and target.
         incoming: Relationships that point to it, by name and source.
         more_incoming: Whether there are more of those than are listed.
@@ -155,6 +158,7 @@ class TwinDetail:
     properties: tuple[Value, ...]
     series: tuple[SeriesSummary, ...]
     commands: tuple[Command, ...]
+    contents: tuple[Content, ...]
     outgoing: tuple[Link, ...]
     incoming: tuple[Link, ...]
     more_incoming: bool

@@ -15,6 +15,7 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
@@ -28,8 +29,9 @@ from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.twins.commands import Command
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_kinds import COMMAND, leaf_records, twin_content
+from twinledger.twins.content.records import Content
+from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.state_kinds import COMMAND, CONTENT, leaf_records, twin_content
 
 INCOMING_MAX: Final = 1_000
 _FIELDS: Final = ("model", "owner", "retired", "successor")
@@ -48,14 +50,12 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         twin = _earlier_record(moment, twin)
     models, commands = fetching.Models(view), _commands(moment, twin.twin_id)
     every = sorted(_parts(moment, twin.twin_id), key=attrgetter("key"))
-    readable = {
-        key
-        for key in (*commands, *(part.key for part in every))
-        if view.visibility.reads(twin.twin_id, key)
-    }
+    contents = _contents(moment, twin.twin_id)
+    keys = (*commands, *(each.path for each in contents), *(part.key for part in every))
+    readable = {key for key in keys if view.visibility.reads(twin.twin_id, key)}
     parts = [models.described(twin.model, part) for part in every if part.key in readable]
     incoming = _incoming(moment, twin.twin_id)
-    partial = len(readable) < len(every) + len(commands)
+    partial = not readable.issuperset(keys)
     if time_us is not None and not view.visibility.whole:
         partial = get(view, twin_id).partial  # or it would tell when a hidden value was observed
     return TwinDetail(
@@ -69,6 +69,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         properties=tuple(_under(parts, *(f"{section}/" for section in Section))),
         series=tuple(_series(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)),
         commands=tuple(command for key, command in commands.items() if key in readable),
+        contents=tuple(each for each in contents if each.path in readable),
         outgoing=tuple(_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)),
         incoming=tuple(incoming[:INCOMING_MAX]),
         more_incoming=len(incoming) > INCOMING_MAX,
@@ -140,9 +141,27 @@ def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:
     return {
         key.decode(): command
         for (key, _), command in pairs
-        if command.origin.height <= moment.view.height
-        and (moment.time_us is None or command.origin.effective_time_us <= moment.time_us)
+        if _is_reached(moment, command.origin)
     }
+
+
+def _contents(moment: Moment, twin_id: TwinId) -> list[Content]:
+    """Returns the records of private values and files, each with its version of a moment."""
+    leaves = leaf_records(moment.view.state.scan, twin_id, [CONTENT])
+    every: list[Content] = twin_content(twin_id, leaves)[CONTENT.plural]
+    contents = [each for each in every if _is_reached(moment, each.origin)]
+    later = {each.path: each for each in every if not _is_reached(moment, each.origin)}
+    puts = history.puts(moment.view, twin_id, moment.time_us)
+    while later and (update := next(puts, None)):
+        if content := later.pop(update.operation.put_content.path, None):
+            contents.append(history.as_put_by(update, content))
+    return sorted(contents, key=attrgetter("path"))
+
+
+def _is_reached(moment: Moment, origin: Origin) -> bool:
+    return origin.height <= moment.view.height and (
+        moment.time_us is None or origin.effective_time_us <= moment.time_us
+    )
 
 
 def _link(source_id: str, part: Value) -> Link:

@@ -1,6 +1,7 @@
 """The updates of twins, read back from their transactions and redacted by the node's own code."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import Any, Final
@@ -30,6 +31,7 @@ from twinledger.mirror.reading.sql.lookups import clamped, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of
+from twinledger.twins.content.records import Content
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.operations.telemetry import Record
 from twinledger.twins.records import TwinRecord
@@ -103,6 +105,26 @@ def raised(
     updates = (TwinUpdate.from_message(view.visibility.update(each)) for each in messages)
     readable = (each for each in updates if each.operation.raise_event.name)
     return list(_entries(view, twin.twin_id, list(islice(readable, limit))))
+
+
+def puts(view: View, twin_id: str, until_us: int | None) -> Iterator[TwinUpdate]:
+    """Yields a twin's latest puts of content up to an effective time, ignoring rights."""
+    query = _locations().where(
+        _UPDATES.twin_id == twin_id,
+        _UPDATES.height <= view.height,
+        _UPDATES.kind == EventKind.CONTENT_PUT.value,
+    )
+    if until_us is not None:
+        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
+        query = query.where(time_us <= clamped(until_us)).order_by(time_us.desc())
+    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(PAGE_MAX))
+    yield from map(TwinUpdate.from_message, _read(view, rows))
+
+
+def as_put_by(update: TwinUpdate, content: Content) -> Content:
+    """Returns a path's present record with the version that an update put."""
+    commitment = update.operation.put_content.commitment
+    return replace(content, number=update.version, commitment=commitment, origin=update.origin)
 
 
 def of_version(view: View, twin_id: str, version: int) -> HistoryEntry:

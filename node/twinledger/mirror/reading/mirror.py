@@ -2,12 +2,14 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
@@ -17,6 +19,26 @@ from twinledger.mirror.reading.view import View
 Answer = TypeVar("Answer")
 
 THREADS: Final = 4
+_RATE_SHARE: Final = 0.1
+"""The part of the mirror's rate limit at the node that proofs and content get together;
+transactions get as much. Each takes up to four calls, so following always keeps a fifth."""
+
+
+def node_calls_per_second(view: View) -> float:
+    """Returns how many reads, or transactions, all visitors together may ask of the node."""
+    return load_consortium(view.state).limits.max_requests_per_s * _RATE_SHARE
+
+
+@contextmanager
+def as_mirror() -> Iterator[None]:
+    """Surrounds a call to the node, so that a refusal of the mirror is not taken for a visitor's."""
+    try:
+        yield
+    except LedgerError as error:
+        if CATALOGUE[error.code].status in (entry.UNKNOWN_CALLER, entry.DENIED):
+            detail = f"the node refuses the mirror, not you: {error.summary}"
+            raise LedgerError(Code.CONNECTION_LOST, detail) from error
+        raise
 
 
 def _wall_clock_us() -> int:
@@ -30,9 +52,10 @@ class Mirror:
         database: Its database.
         follower: Its connection to the node.
         now_us: Returns the time at which identities and rules expire.
-        proofs: The turns at fetching a proof from the node.
+        proofs: The turns at fetching a proof, a private value or statements from the node.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         exports: The turns at sending a whole list as a file.
+        downloads: The turns at passing a file on from the node.
         streams: The turns at keeping a live stream open.
     """
 
@@ -49,6 +72,7 @@ class Mirror:
         self.proofs = Turns("proofs", 2, 1)
         self.submissions = Turns("transactions", 64, 32)
         self.exports = Turns("exports", 8, 4)
+        self.downloads = Turns("downloads", 4, 2)
         self.streams = Turns("live streams", 128, 32, waiting_s=0)
 
     @property

@@ -17,8 +17,13 @@ _EXPLORER_POLICY: Final = (
     # NiceGUI starts from inline scripts without a nonce, and Vue compiles its templates.
     f"{_NOTHING}; script-src 'self' 'unsafe-inline' 'unsafe-eval';"
     " style-src 'self' 'unsafe-inline'; img-src 'self' data: blob:; font-src 'self' data:;"
-    " connect-src 'self'; form-action 'self'"
+    " connect-src 'self'; form-action 'self'; frame-src 'self'"
 )
+PICTURES: Final = ("image/png", "image/jpeg", "image/gif", "image/webp", "image/avif")
+"""The types of files that a browser may show, beside PDF. SVG can have scripts."""
+PDF: Final = "application/pdf"
+_PDF_POLICY: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'self'"
+"""A twin's page shows a PDF in a frame. The browser's viewer runs outside the mirror's origin."""
 _ALWAYS: Final = {
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
@@ -41,9 +46,10 @@ def secure(start: Message, request: HTTPConnection) -> None:
     if "www-authenticate" in headers and "sec-fetch-site" in request.headers:
         # At Basic a browser opens a dialog, and keeps the password where no logout reaches it.
         headers["WWW-Authenticate"] = "Bearer"
-    headers["Content-Security-Policy"] = (
-        _EXPLORER_POLICY if is_page(request.scope) else _PLAIN_POLICY
-    )
+    policy = _EXPLORER_POLICY if is_page(request.scope) else _PLAIN_POLICY
+    if headers.get("content-type") == PDF:
+        policy, headers["X-Frame-Options"] = _PDF_POLICY, "SAMEORIGIN"
+    headers["Content-Security-Policy"] = policy
 
 
 def file_name(stem: str, suffix: str) -> str:

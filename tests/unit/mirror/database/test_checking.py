@@ -37,6 +37,14 @@ TAMPERED = {
     "properties": ("UPDATE properties SET number = 16 WHERE number = 15", "pump reported starts"),
     "relationships": ("UPDATE relationships SET target_id = 'sea'", "pump feeds sea"),
     "series": ("DELETE FROM series WHERE name = 'mode'", "pump mode"),
+    "contents": (
+        f"INSERT INTO contents VALUES ('pump', 'file/a', 1, '00', '', 'c', FALSE, {ORIGIN})",
+        "pump file/a",
+    ),
+    "content_holders": (
+        "INSERT INTO content_holders VALUES ('pump', 'file/a', 'c', 1, 0)",
+        "pump file/a c",
+    ),
     "totals": ("UPDATE totals SET sum = 1", "pump mode day 1795305600000000"),
     "rules": ("UPDATE rules SET reads = FALSE", "pump member:maker  grant"),
     "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),

@@ -17,8 +17,9 @@ NOT_IN_CHANGES = {
     "send_command",
     "answer_command",
     "raise_event",
+    *("put_content", "share_content", "erase_content"),
 }
-"""The kinds that change no property, no relationship and no field of the twin itself."""
+"""The kinds that change no public property, no relationship and no field of the twin itself."""
 
 
 def test_somebody_has_decided_for_each_operation_whether_it_has_rows_in_changes():

@@ -1,10 +1,15 @@
 """Updates as lists of sentences, and the links between the pages of a list."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.wire import from_message
+from twinledger.ledger.content.reference import is_file
+from twinledger.ledger.errors import Code
+from twinledger.mirror.explorer.pages import twin_contents
+from twinledger.mirror.reading import contents
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
@@ -19,10 +24,11 @@ _SENTENCE_MAX: Final = 240
 
 
 class Update(NamedTuple):
-    """An update, and the units of its values by key."""
+    """An update, the units of its values by key, and the private value that it put, if opened."""
 
     entry: HistoryEntry
     units: Mapping[str, str]
+    private: ContentDetail | None = None
 
 
 def with_units(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
@@ -36,13 +42,25 @@ def with_units(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
     return updates
 
 
+async def with_private_values(visit: Visit, updates: Sequence[Update]) -> list[Update]:
+    """Returns one twin's updates with the private values that they put."""
+    puts = [each.entry.update for each in updates if each.entry.update.kind == "put_content"]
+    if not puts:
+        return list(updates)
+    records = await visit.ask(lambda view: [contents.put_by(view, each) for each in puts])
+    wanted = [each for each in records if each and not is_file(each.path)]
+    opened = await contents.open_all(visit.mirror, visit.identity, wanted)
+    by_version = {each.record.number: each for each in opened}
+    return [each._replace(private=by_version.get(each.entry.update.version)) for each in updates]
+
+
 def update(visit: Visit, listed: Update, *, named: bool) -> None:
     """Adds an update with its Verify. `named` is for a list about many twins, on one line."""
-    entry, units = listed
+    entry, units, private = listed
     change, authors = entry.update, words.authors(entry.update.origin.authors)
     times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
     time_us = max(times_us, default=change.origin.effective_time_us)
-    effects = list(_effects(entry, units))
+    effects = [_private_effect(private)] if private else list(_effects(entry, units))
     by = " reported by " if times_us else " by "
     credit = f"{by}{authors}"
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
@@ -73,7 +91,18 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
                         elements.link("why?", why)
         if authors:  # else the visitor may read neither the update nor its proof
             subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
-            verifying.button(visit, claims.of_update(visit, entry, subject, units.values()))
+            claim = claims.of_update(visit, entry, subject, units.values())
+            verifying.button(visit, claims.of_content(visit, private) if private else claim)
+
+
+def _private_effect(detail: ContentDetail) -> tuple[str, str]:
+    name = f"private {words.key(detail.record.path)}"
+    if detail.refusal == Code.NOT_A_READER:
+        return f"{name} set", ""
+    if detail.refusal:
+        return f"{name} set ({twin_contents.refusal_text(detail)})", ""
+    misfit = " (does not fit the model)" if detail.mismatch else ""
+    return f"{name}{misfit} ", words.value(detail.value, detail.unit)
 
 
 def when(time_us: int) -> None:

@@ -12,8 +12,9 @@ from twinledger.mirror.explorer.pages import firings, sentences, twin_cards
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import chain, consortium, history, menus, twins
+from twinledger.mirror.reading import chain, consortium, contents, history, menus, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 
 _CHARTS_MAX: Final = 3
@@ -138,21 +139,28 @@ class _TwinPage:
             claim = claims.of_value(self._visit, self._id, value)
             await verifying.explain(self._visit, claim, self._proof, brief=True)
 
-    async def _load_twin(self) -> TwinDetail | None:
-        self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
-        return self._twin and twin_cards.without_height(self._twin)
+    async def _load_twin(self) -> tuple[TwinDetail | None, list[ContentDetail]]:
+        visit = self._visit
+        twin = self._twin = await visit.ask(_as_of, self._id, self._slider.at_us)
+        if twin is None:
+            return None, []
+        listed = twin_cards.listed_contents(visit, twin)
+        opened = await contents.open_all(visit.mirror, visit.identity, listed)
+        return twin_cards.without_height(twin), opened
 
-    def _draw_values(self, twin: TwinDetail | None) -> None:
+    def _draw_values(self, answer: tuple[TwinDetail | None, list[ContentDetail]]) -> None:
+        twin, opened = answer
         if twin is None:
             with elements.card():
                 advice = "Move the slider to the right."
                 elements.empty(f"{self._id} did not exist yet at this time.", advice)
             return
-        twin_cards.values(self._visit, twin, [chart.key for chart in self._charts])
+        twin_cards.values(self._visit, twin, opened, [chart.key for chart in self._charts])
         twin_cards.commands(self._visit, twin)
 
     async def _load_history(self) -> tuple[list[sentences.Update], str | None]:
-        return await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
+        updates, older = await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
+        return await sentences.with_private_values(self._visit, updates), older
 
     def _draw_history(self, page: tuple[list[sentences.Update], str | None]) -> None:
         updates, older = page

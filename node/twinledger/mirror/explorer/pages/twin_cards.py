@@ -1,10 +1,16 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Callable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.content.reference import is_file
+from twinledger.mirror.explorer.pages import twin_contents
+from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.twins.content.records import Content
+from twinledger.twins.records import Origin
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
@@ -19,6 +25,7 @@ from twinledger.twins.access_rules import Effect, Rule
 from twinledger.twins.commands import Command
 
 _VALUES_MAX: Final = 100
+_FILES_MAX: Final = 50
 _JSON_MAX: Final = 2_000
 _LINKS_MAX: Final = 10
 _NAMED_MAX: Final = 4
@@ -31,38 +38,81 @@ def without_height(twin: TwinDetail) -> TwinDetail:
     return replace(twin, height=0, policy=replace(twin.policy, height=0))
 
 
-def values(visit: Visit, twin: TwinDetail, charted: Collection[str]) -> None:
-    """Adds the values, each with its author, both clocks and Verify."""
+def listed_contents(visit: Visit, twin: TwinDetail) -> list[Content]:
+    """Returns the private values and the files that match the search, as many as a page lists."""
+    wanted = visit.parameter("values").lower()
+    matching = [each for each in twin.contents if wanted in each.path.lower()]
+    private = [each for each in matching if not is_file(each.path)]
+    return private[:_VALUES_MAX] + [each for each in matching if is_file(each.path)][:_FILES_MAX]
+
+
+def values(
+    visit: Visit, twin: TwinDetail, opened: Sequence[ContentDetail], charted: Collection[str]
+) -> None:
+    """Adds the values, each with its author, both clocks and Verify; then the files."""
     wanted = visit.parameter("values")
-    matching = [each for key, each in twin.values.items() if wanted.lower() in key.lower()]
+    files = [each for each in opened if is_file(each.record.path)]
+    file_count = sum(is_file(each.path) for each in twin.contents)
+    every: dict[str, Value | ContentDetail] = {**twin.values}
+    every |= {each.record.path: each for each in opened if not is_file(each.record.path)}
+    keys = sorted(every, key=lambda key: (not is_series(key), key))
+    matching = [every[key] for key in keys if wanted.lower() in key.lower()]
+    total = len(twin.values) + len(twin.contents)
     with elements.card("Values", "you may read only some" if twin.partial else ""):
-        if wanted or len(matching) > _VALUES_MAX:
+        if wanted or total - file_count > _VALUES_MAX or file_count > _FILES_MAX:
             with elements.form(f"/twins/{twin.id}"):
-                elements.field(f"Search among {len(twin.values):,}", "values", wanted, "search")
-        if not matching:
-            elements.empty("It has no values that you may read.")
-            return
-        with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
-            for value in matching[:_VALUES_MAX]:
-                with cell():
-                    if words.is_number(value.value) and value.key not in charted:
-                        chart = elements.link(words.key(value.key), visit.address(chart=value.key))
-                        chart.set(title="Show its chart")
+                elements.field(f"Search among {total:,}", "values", wanted, "search")
+        if matching:
+            with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
+                for each in matching[:_VALUES_MAX]:
+                    if isinstance(each, Value):
+                        _public_row(visit, cell, twin.id, each, charted)
                     else:
-                        elements.text(words.key(value.key))
-                with cell():
-                    _content(value)
-                with cell():
-                    _clocks(value)
-                with cell():
-                    verifying.button(visit, claims.of_value(visit, twin.id, value))
+                        _private_row(visit, cell, each)
+        else:
+            elements.empty("It has no values that you may read.")
+    twin_contents.files(visit, files, file_count)
 
 
-def _content(value: Value) -> None:
+def _public_row(
+    visit: Visit, cell: Callable[[], Tag], twin_id: str, value: Value, charted: Collection[str]
+) -> None:
+    with cell():
+        if words.is_number(value.value) and value.key not in charted:
+            chart = elements.link(words.key(value.key), visit.address(chart=value.key))
+            chart.set(title="Show its chart")
+        else:
+            elements.text(words.key(value.key))
+    with cell():
+        _value(value.value, value.unit)
+    with cell():
+        _clocks(value.origin, value.time_us if is_series(value.key) else None)
+    with cell():
+        verifying.button(visit, claims.of_value(visit, twin_id, value))
+
+
+def _private_row(visit: Visit, cell: Callable[[], Tag], detail: ContentDetail) -> None:
+    with cell():
+        elements.text(words.key(detail.record.path))
+        twin_contents.lock()
+    with cell(), elements.line():
+        if detail.refusal:
+            twin_contents.refusal(detail)
+        else:
+            _value(detail.value, detail.unit)
+        if detail.mismatch:
+            elements.line(f"It does not fit the model: {detail.mismatch}", "note attention")
+    with cell(), elements.line():
+        _clocks(detail.record.origin)
+        twin_contents.audience(visit, detail.record)
+    with cell():
+        verifying.button(visit, claims.of_content(visit, detail))
+
+
+def _value(content: CanonicalValue, unit: str) -> None:
     """Adds a value, and a click away the JSON of one that a line cannot hold."""
-    content = value.value
     with elements.line():
-        elements.text(words.exact(content, value.unit), "value")
+        elements.text(words.exact(content, unit), "value")
         if isinstance(content, list | dict | bytes) or (
             isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
         ):
@@ -72,10 +122,9 @@ def _content(value: Value) -> None:
                 Tag("pre", text=shortened(text, _JSON_MAX))
 
 
-def _clocks(value: Value) -> None:
-    origin = value.origin
-    stated = is_series(value.key) or origin.observed_at_us is not None
-    observed = f"observed {words.moment(value.time_us)}, " if stated else ""
+def _clocks(origin: Origin, sampled_us: int | None = None) -> None:
+    stated_us = origin.observed_at_us if sampled_us is None else sampled_us
+    observed = "" if stated_us is None else f"observed {words.moment(stated_us)}, "
     recorded = f"recorded {words.moment(origin.block_time_us)}"
     with elements.note():
         elements.authors("by ", origin.authors)
@@ -186,6 +235,8 @@ def readers(twin: TwinDetail) -> None:
     rules = twin.policy.rules
     with elements.card("Who may read this"), elements.line(classes="stack close"):
         Tag("p", text=f"Admins and auditors of all members; operators and devices of {twin.owner}.")
+        if twin.contents:
+            Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
         for rule in rules[:_RULES_MAX]:
             Tag("p", text=_rule(rule))
         if twin.policy.partial or len(rules) > _RULES_MAX:

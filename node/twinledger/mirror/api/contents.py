@@ -1,0 +1,114 @@
+"""Routes for private values and files: one with its value, a file's bytes, and the holders.
+
+Whoever attached a file chose its type, and may be hostile. So only pictures and PDFs are sent under
+their own type; a browser saves anything else, and never runs it as a page of the mirror.
+"""
+
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
+from typing import Annotated, Final
+from urllib.parse import quote
+
+from fastapi import APIRouter, Path, Query, Response
+from starlette.responses import StreamingResponse
+from starlette.types import Receive, Scope, Send
+
+from twinledger.ledger.content.reference import FILE, content_path
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.api.answering import BYTES, describe, json_answer
+from twinledger.mirror.api.asking import Asker, TwinId
+from twinledger.mirror.api.exporting import InTurn
+from twinledger.mirror.reading import contents
+from twinledger.mirror.reading.contents import ContentDetail, HolderReport
+from twinledger.mirror.web.headers import PDF, PICTURES
+from twinledger.mirror.web.server import hang_up
+
+router: Final = APIRouter(tags=["Private values and files"])
+
+_logger: Final = logging.getLogger(__name__)
+
+ContentPath = Annotated[
+    str,
+    Path(
+        description="`reported/PATH`, `desired/PATH` or `file/NAME`.", examples=["reported/price"]
+    ),
+]
+Version = Annotated[
+    int | None, Query(description="The twin's version that put it; by default the newest.")
+]
+
+
+@router.get("/twins/{twin}/contents/{path:path}", **describe(ContentDetail))
+async def get_content(
+    asker: Asker, twin: TwinId, path: ContentPath, version: Version = None
+) -> Response:
+    """Returns the record of a private value or file; for a reader, with its value or size."""
+    record = await asker.ask(contents.get, twin, content_path(path), version)
+    (detail,) = await contents.open_all(asker.mirror, asker.identity, [record])
+    return await json_answer(detail)
+
+
+@router.get("/twins/{twin}/holders/{path:path}", **describe(list[HolderReport]))
+async def list_holders(asker: Asker, twin: TwinId, path: ContentPath) -> Response:
+    """Returns which members hold a private value or file, and which have destroyed it."""
+    reports = await contents.holders(asker.mirror, asker.identity, twin, content_path(path))
+    return await json_answer(reports)
+
+
+@router.get(
+    "/twins/{twin}/files/{name:path}",
+    response_class=Response,
+    responses={200: {"description": "The file.", "content": {"*/*": {}}}},
+)
+async def get_file(
+    asker: Asker,
+    twin: TwinId,
+    name: Annotated[str, Path(description="Its name in the twin.", examples=["manual.pdf"])],
+    version: Version = None,
+) -> Response:
+    """Returns a file's bytes, each checked against the ledger before it is sent.
+
+    If a check fails or your right ends meanwhile, the answer stops short of its Content-Length.
+    """
+    record = await asker.ask(contents.get, twin, content_path(f"{FILE}/{name}"), version)
+
+    async def begin() -> Response:
+        detail = await contents.open_one(asker.mirror, asker.identity, record)
+        return _Download(detail, contents.chunks(asker.mirror, asker.identity, record.reference))
+
+    return InTurn(asker.mirror.downloads, asker.identity, begin)
+
+
+class _Download(Response):
+    """A file that is sent while the node delivers it."""
+
+    def __init__(self, detail: ContentDetail, chunks: AsyncGenerator[bytes]) -> None:
+        super().__init__()
+        self._detail, self._chunks = detail, chunks
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        async with aclosing(self._chunks):
+            first = await anext(self._chunks, b"")  # until here an error still has its own status
+            answer = StreamingResponse(self._all(first), headers=self._headers())
+            try:
+                await answer(scope, receive, send)
+            except LedgerError as error:
+                _logger.warning("a download is incomplete: %s", error.code)
+                hang_up(scope)
+
+    async def _all(self, first: bytes) -> AsyncIterator[bytes]:
+        yield first
+        async for chunk in self._chunks:
+            yield chunk
+
+    def _headers(self) -> dict[str, str]:
+        detail = self._detail
+        inline = detail.media_type in (*PICTURES, PDF)
+        # The name in the twin, which everybody saw, and not the one that only the author knew.
+        name = quote(detail.record.path.rpartition("/")[2])
+        return {
+            "Content-Type": detail.media_type if inline else BYTES,
+            "Content-Length": str(detail.size),
+            "Content-Disposition": f'{"inline" if inline else "attachment"}; filename="{name}"',
+        }

@@ -1,0 +1,153 @@
+"""Private values and files on a twin's page: their cells, the card of files, and the holders."""
+
+from collections.abc import Awaitable, Sequence
+from functools import partial
+from typing import Final
+
+from twinledger.client.records.content import HolderState
+from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.content.reference import is_file
+from twinledger.ledger.errors import Code
+from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.elements import Tag, Tone
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import contents
+from twinledger.mirror.reading.contents import ContentDetail, HolderReport
+from twinledger.mirror.web.headers import PDF, PICTURES
+from twinledger.proofs.wording import operations, phrases
+from twinledger.twins.content.records import Content
+
+_PREVIEWS_MAX: Final = 6
+_PICTURE_BYTES_MAX: Final = 8 << 20
+"""A larger picture is loaded only at a click."""
+_REFUSALS: Final = {
+    Code.NOT_A_READER: "private",
+    Code.CONTENT_ERASED: "erased",
+    Code.MIRROR_NOT_A_HOLDER: "private: open it in your own member's mirror",
+    Code.CONTENT_LOST: "lost: no member has it any more",
+    Code.CONTENT_MISMATCH: "not shown: it differs from what the ledger vouches for",
+    Code.BAD_CONTENT: "not shown: its author stored something unreadable",
+}
+_STATES: Final[dict[HolderState, tuple[str, Tone]]] = {
+    HolderState.HOLDS: ("holds it", ""),
+    HolderState.FETCHING: ("is fetching it", "attention"),
+    HolderState.DESTROYED: ("has destroyed it", ""),
+    HolderState.ASKED: ("has not confirmed destroying it", "attention"),
+    HolderState.UNKNOWN: ("does not answer", "attention"),
+    HolderState.LEFT: ("has left the consortium", "attention"),
+}
+
+
+def refusal_text(detail: ContentDetail) -> str:
+    """Returns the few words that stand where a value or a size would be."""
+    return _REFUSALS.get(Code(detail.refusal or Code.NOT_A_READER), "not available now")
+
+
+def lock() -> None:
+    """Adds the sign of something that only its readers get."""
+    Tag("span", "lock", role="img", aria_label="private", title="Only its readers can see it")
+
+
+def refusal(detail: ContentDetail) -> None:
+    """Adds why the visitor does not get something, with the next step as its title."""
+    code = Code(detail.refusal or Code.NOT_A_READER)
+    tone = "quiet" if code in (Code.NOT_A_READER, Code.CONTENT_ERASED) else "attention"
+    elements.text(refusal_text(detail), tone).set(title=CATALOGUE[code].next_step)
+
+
+def audience(visit: Visit, record: Content) -> None:
+    """Adds who may read a version or who erased it, and a button that asks the holders."""
+    with elements.note():
+        if record.erased and record.erasure:
+            when = words.moment(record.erasure.block_time_us)
+            elements.authors("erased by ", record.erasure.authors, f", {when}")
+        else:
+            readers = [each.removeprefix("member:") for each in record.readers]
+            subjects = [operations.subject_phrase(x) if ":" in x else x for x in readers]
+            elements.text(f"for {phrases.listing(subjects)}")
+        label = f"Holders of {words.key(record.path)}"
+        ask = partial(_ask_holders, visit, record)
+        elements.button("holders", ask, "button slight", aria_label=label)
+
+
+async def _ask_holders(visit: Visit, record: Content) -> None:
+    def load() -> Awaitable[list[HolderReport]]:
+        return contents.holders(visit.mirror, visit.identity, record.twin_id, record.path)
+
+    with verifying.dialog(visit, "Holders"):
+        Tag("h2", "title", f"Who holds {operations.content_phrase(record.twin_id, record.path)}")
+        answers = Region("their statements", load, _draw_holders, "")
+        elements.note(
+            "Each member signs its own statement. Nobody can prove that no copy exists, and what"
+            " was read cannot be taken back."
+        )
+    await answers.reload()
+
+
+def _draw_holders(reports: Sequence[HolderReport]) -> None:
+    for report in reports:
+        with elements.line(classes="entry"):
+            with elements.line(classes="grows"):
+                elements.text(report.member, "name")
+                if report.statement:
+                    elements.note(f"signed {words.moment(report.statement.time_us, seconds=True)}")
+                if problem := report.error or (report.statement and report.statement.problem):
+                    elements.note(f"problem: {problem}")
+                if report.owes_deletion and report.state is not HolderState.ASKED:
+                    elements.note("It has not confirmed destroying earlier copies.")
+            elements.badge(*_STATES[report.state])
+
+
+def files(visit: Visit, details: Sequence[ContentDetail], total: int) -> None:
+    """Adds the card of files, if there are any. The first pictures are shown at once."""
+    if not details:
+        return
+    aside = f"{len(details)} of {total:,}; search for others" if total > len(details) else ""
+    previews = [each for each in details if _is_small_picture(each)][:_PREVIEWS_MAX]
+    with elements.card("Files", aside):
+        for detail in details:
+            with elements.line(classes="entry file"):
+                with elements.line(classes="grows"):
+                    _describe(visit, detail)
+                verifying.button(visit, claims.of_content(visit, detail))
+                if detail.media_type in (*PICTURES, PDF):
+                    _preview(detail, at_once=detail in previews)
+
+
+def _is_small_picture(detail: ContentDetail) -> bool:
+    return detail.media_type in PICTURES and detail.size <= _PICTURE_BYTES_MAX
+
+
+def _address(record: Content) -> str:
+    name = record.path.partition("/")[2]
+    return elements.address(
+        f"/api/v1/twins/{record.twin_id}/files/{name}", {"version": record.number}
+    )
+
+
+def _describe(visit: Visit, detail: ContentDetail) -> None:
+    record, name = detail.record, detail.record.path.partition("/")[2]
+    if detail.refusal:
+        elements.text(name)
+        lock()
+        refusal(detail)
+    else:
+        elements.link(name, _address(record), "value", download="", title="Download it")
+        lock()
+        elements.text(words.size(detail.size), "quiet")
+    with elements.note():
+        elements.authors("by ", record.origin.authors, ", ")
+        when = words.moment(record.origin.block_time_us)
+        elements.link(when, f"/blocks/{record.origin.height}", "subtle", title="Show the block")
+    audience(visit, record)
+
+
+def _preview(detail: ContentDetail, *, at_once: bool) -> None:
+    """Adds a picture or a PDF. A browser loads neither until it is unfolded and in sight."""
+    name, source = detail.record.path.partition("/")[2], _address(detail.record)
+    with Tag("details", "preview", open=at_once):
+        Tag("summary", text="Preview")
+        if detail.media_type == PDF:
+            Tag("iframe", loading="lazy", src=source, title=name)
+        else:
+            Tag("img", loading="lazy", src=source, alt=name)

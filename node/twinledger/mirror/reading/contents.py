@@ -1,0 +1,219 @@
+"""Private values and files: their records from the tables, and their bytes from the node.
+
+The mirror keeps no bytes. It asks its node each time as itself, and the node would give it all
+that its member holds. So `permit` first applies the node's own `may_read` to the visitor. The SDK
+checks whatever arrives against the commitment in the mirror's certified state.
+"""
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from twinledger.client.records.content import HolderState, OpenedContent
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.content.statement import Statement
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.ledger.names import MemberName, member_of
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.reading import history
+from twinledger.mirror.reading.mirror import Mirror, as_mirror, node_calls_per_second
+from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.view import View
+from twinledger.twins.content.records import Content, find_content, find_version
+from twinledger.twins.content.rights import may_hold, may_read
+
+ASKING_S: Final = 5.0
+"""How long a page waits for the node, before it shows the records alone."""
+
+
+@dataclass(frozen=True, slots=True)
+class ContentDetail:
+    """One version of a private value or a file, as far as an identity may read it.
+
+    Attributes:
+        record: The ledger's record. Its readers and holders are those of now.
+        refusal: The code of the reason why the following fields are empty; None if they are not.
+        value: The value of a private property.
+        mismatch: Why the value does not fit the twin's model; empty if it fits.
+        unit: Its unit according to the twin's model; empty if there is none.
+        label: Its display name in the twin's model; empty if there is none.
+        size: The number of its bytes.
+        media_type: A file's type, as its author stated it; may be empty.
+        name: A file's original name, as its author stated it; may be empty.
+    """
+
+    record: Content
+    refusal: str | None = None
+    value: CanonicalValue = None
+    mismatch: str = ""
+    unit: str = ""
+    label: str = ""
+    size: int = 0
+    media_type: str = ""
+    name: str = ""
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+
+@dataclass(frozen=True, slots=True)
+class HolderReport:
+    """One member that holds or held a private value or a file.
+
+    Attributes:
+        state: Its state, by the ledger's record and its own statement.
+        owes_deletion: Whether it was asked to destroy copies, and has not confirmed that.
+        statement: Its newest statement, whose signature the mirror has checked; None without one.
+        error: The code of the reason why it gave no statement just now; None if it did.
+    """
+
+    member: str
+    state: HolderState
+    owes_deletion: bool
+    statement: Statement | None
+    error: str | None
+
+
+def get(view: View, twin_id: str, path: str, version: int | None = None) -> Content:
+    """Returns a path's record, of the newest version or of the one that a twin's update put.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND or CONTENT_NOT_FOUND, also for what is hidden; with a version,
+            as `history.of_version`.
+    """
+    twin = view.twin(twin_id)
+    content = find_content(view.state, twin.twin_id, path)
+    if content is None or not view.visibility.reads(twin.twin_id, path):
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{excerpt(path)} of {twin_id}")
+    if version is None or version == content.number:
+        return content
+    update = history.of_version(view, twin_id, version).update
+    if update.operation.put_content.path != path:
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"version {version} did not put {path}")
+    return history.as_put_by(update, content)
+
+
+def put_by(view: View, update: TwinUpdate) -> Content | None:
+    """Returns the record of the version that a readable update put; None for other updates."""
+    path = update.operation.put_content.path
+    content = find_content(view.state, update.twin_id, path) if path else None
+    return content and history.as_put_by(update, content)
+
+
+def permit(view: View, reference: Reference, own_member: MemberName) -> None:
+    """Raises unless the reader may have a version's bytes, and the mirror's member holds them."""
+    content = get(view, reference.twin_id, reference.path)
+    version = find_version(view.state, reference)
+    if version is None:
+        raise LedgerError(Code.CONTENT_NOT_FOUND, str(reference))
+    if version.number < content.erased_through:
+        raise LedgerError(Code.CONTENT_ERASED, str(reference))
+    access = view.visibility.access(view.twin(reference.twin_id))
+    if not may_read(access, content, view.reader, version.number):
+        raise LedgerError(Code.NOT_A_READER, str(reference))
+    if not may_hold(content, own_member, version.number):
+        raise LedgerError(Code.MIRROR_NOT_A_HOLDER, f"{reference}; it belongs to {own_member}")
+
+
+def _permitted(
+    view: View, records: Sequence[Content], own_member: MemberName
+) -> tuple[list[ContentDetail], float]:
+    """Returns records with their units or refusals, and the rate at which to ask the node."""
+    models, details = Models(view), []
+    for record in records:
+        try:
+            permit(view, record.reference, own_member)
+        except LedgerError as error:
+            details.append(ContentDetail(record, error.code.value))
+        else:
+            unit, label = models.words(view.twin(record.twin_id).model, record.path)
+            details.append(ContentDetail(record, unit=unit, label=label))
+    return details, node_calls_per_second(view)
+
+
+async def open_all(
+    mirror: Mirror, identity: str, records: Sequence[Content]
+) -> list[ContentDetail]:
+    """Returns versions with their values or headers. A silent node only gives them a `refusal`."""
+    if not records:
+        return []
+    details, rate = await mirror.ask(identity, _permitted, records, _member(mirror))
+    wanted = [each.record.reference for each in details if each.refusal is None]
+    try:
+        opened = await _open(mirror, identity, wanted, rate) if wanted else []
+    except LedgerError as error:
+        return [replace(each, refusal=each.refusal or error.code.value) for each in details]
+    answers = iter(opened)
+    return [each if each.refusal else _filled(each, next(answers)) for each in details]
+
+
+async def open_one(mirror: Mirror, identity: str, record: Content) -> ContentDetail:
+    """Returns a version with its value or header, or raises why not."""
+    (detail,) = await open_all(mirror, identity, [record])
+    if detail.refusal:
+        raise LedgerError(Code(detail.refusal), str(record.reference))
+    return detail
+
+
+async def _open(
+    mirror: Mirror, identity: str, references: Sequence[Reference], rate: float
+) -> list[OpenedContent]:
+    with await mirror.proofs.take(identity, rate), as_mirror():
+        return await mirror.follower.ledger.content.open(references, timeout_seconds=ASKING_S)
+
+
+def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
+    if opened.error is not None:
+        return ContentDetail(detail.record, opened.error.code.value)
+    return replace(
+        detail,
+        value=opened.value,
+        mismatch=opened.mismatch,
+        size=opened.size,
+        media_type=opened.media_type,
+        name=opened.name,
+    )
+
+
+async def chunks(mirror: Mirror, identity: str, reference: Reference) -> AsyncGenerator[bytes]:
+    """Yields a version's verified chunks, each only if the identity may still read it."""
+    async with aclosing(mirror.follower.ledger.content.read(reference)) as stream:
+        while True:
+            await mirror.ask(identity, permit, reference, _member(mirror))
+            with as_mirror():
+                chunk = await anext(stream, None)
+            if chunk is None:
+                return
+            yield chunk
+
+
+async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> list[HolderReport]:
+    """Returns the holders' verified statements, to whoever may read a path's record."""
+
+    def prepare(view: View) -> float:
+        get(view, twin_id, path)
+        return node_calls_per_second(view)
+
+    with await mirror.proofs.take(identity, await mirror.ask(identity, prepare)), as_mirror():
+        every = await mirror.follower.ledger.content.status(twin_id, path)
+    return [
+        HolderReport(
+            each.member,
+            each.state,
+            each.owes_deletion,
+            each.statement,
+            each.error and each.error.code.value,
+        )
+        for status in every
+        if status.path == path  # the others lie below the path, and may be hidden
+        for each in status.holders
+    ]
+
+
+def _member(mirror: Mirror) -> MemberName:
+    return member_of(mirror.follower.identity)
