@@ -27,6 +27,7 @@ PASSWORD = "correct horse battery"
 LOGINS = {"ada": "utility/admin", "guest": "maintenance/guest", "meter": "utility/meter"}
 """The guest may read no twin."""
 MARKUP = "<img src=//evil.example/x onerror=hit()></script>{{hit()}}${hit()}`\"'{c}**b**"
+GIF = b"GIF89a\1\0\1\0\x80\0\0\0\0\0\xff\xff\xff,\0\0\0\0\1\0\1\0\0\2\2D\1\0;"
 CHARGER = "dtmi:utility:Charger;1"
 _QUOTED = json.dumps(MARKUP)
 _RULES = (
@@ -86,6 +87,7 @@ async def _fill(layout: Layout) -> Depot:
         await _create(ledger, start_us)
         hostile = await _add_hostile(ledger)
         cause = await _add_boiler(ledger, start_us)
+        await _add_safe(ledger)
         change = ChangeRules((("admit_member_percent", 75),))
         await ledger.submit(op.propose((await ledger.consortium()).plan(change).ground, change))
     async with connect(profile=layout.profile, identity=meter) as ledger:
@@ -104,6 +106,22 @@ async def _create(ledger: Ledger, start_us: int) -> None:
         op.update_twin("van-1", set={"mileage": 1250}, observed_at=start_us + 12 * HOUR_US),
         op.relate("charger-1", "charges", "van-1", observed_at=start_us + HOUR_US),
         op.put_rule("van-1", op.rule("everyone:device", [Permission.WRITE], path="reported")),
+    )
+
+
+async def _add_safe(ledger: Ledger) -> None:
+    """Adds a twin that the meter may read, with content that only the admin may."""
+    content, readers = ledger.content, ["identity:utility/admin"]
+    await ledger.submit(op.create_twin("safe-1", set={"colour": "red"}))
+    await content.set("safe-1", {"code": 1111, "pin": 2222}, readers=readers)
+    await content.erase("safe-1", "pin")
+    files = {"door.gif": GIF, "plan.svg": b"<svg onload='hit()'/>", "manual.pdf": b"%PDF-1.4"}
+    await ledger.submit(
+        *await content.stage("safe-1", {"code": MARKUP}),
+        *[
+            await content.stage_file("safe-1", raw, name=name, readers=readers)
+            for name, raw in files.items()
+        ],
     )
 
 

@@ -115,6 +115,35 @@ def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
         assert not scrolls_sideways(page), path
 
 
+def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_exist(site, page):
+    page.set_viewport_size(PHONE)
+    site.open(page, "/twins/safe-1")
+    expect(page.get_by_role("row", name="code")).to_contain_text(MARKUP)
+    expect(page.get_by_role("row", name="pin")).to_contain_text("erased by admin of utility")
+    picture = page.get_by_role("img", name="door.gif")
+    picture.scroll_into_view_if_needed()
+    expect(picture).to_have_js_property("naturalWidth", 1)
+    assert page.locator("main img, main script, main b").count() == 1
+    assert page.locator("main iframe").count() == 1
+    assert not scrolls_sideways(page)
+    page.get_by_role("button", name="Older").click()
+    expect(card(page, "History")).to_contain_text("private code 1,111")
+    expect(card(page, "History")).to_contain_text("private pin set (erased)")
+    page.get_by_role("button", name="Verify: admin of utility stored safe-1's file door").click()
+    expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
+    page.get_by_role("button", name="Close").click()
+    page.get_by_role("button", name="Holders of pin").click()
+    expect(page.get_by_role("dialog")).to_contain_text("Who holds safe-1's private pin")
+    expect(page.get_by_role("dialog").locator(".entry")).to_contain_text("utility")
+
+    page.context.clear_cookies()
+    site.open(page, "/twins/safe-1", "meter")
+    expect(page.get_by_role("row", name="code")).to_contain_text("private")
+    expect(card(page, "Files")).to_contain_text("door.gif")
+    assert "onerror" not in page.content()
+    assert page.locator("main img, main iframe, main a[download]").count() == 0
+
+
 def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     site, page, tmp_path, monkeypatch
 ):

@@ -98,6 +98,11 @@ MIRROR: dict[Code, Entry] = {
         "Run it as an auditor, whom an admin of your company admits (docs/operations/mirror.md).",
         DENIED,
     ),
+    Code.MIRROR_NOT_A_HOLDER: Entry(
+        "You may read the private value or file, but this mirror's member does not hold it",
+        "Use a mirror or a node of your own member.",
+        DENIED,
+    ),
     Code.MIRROR_DAMAGED: Entry(
         "The mirror's database differs from the ledger that the members signed",
         "Stop the mirror, run this check again with --repair, and start the mirror. If nobody"

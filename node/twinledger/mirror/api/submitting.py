@@ -28,7 +28,7 @@ from twinledger.ledger.wire import read_message
 from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
 from twinledger.mirror.api.asking import Asker, read_body
 from twinledger.mirror.api.schemas import schema_of
-from twinledger.mirror.proofs.proving import node_calls_per_second
+from twinledger.mirror.reading.mirror import node_calls_per_second
 from twinledger.mirror.web.errors import ErrorBody, body_of, status_of
 from twinledger.proofs import signed_transactions
 from twinledger.twins.visibility import sees_detail

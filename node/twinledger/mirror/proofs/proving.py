@@ -21,9 +21,7 @@ from sqlalchemy import Row, select
 
 from twinledger.client import proofs
 from twinledger.client.proofs import Proof, Question
-from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema

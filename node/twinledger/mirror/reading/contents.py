@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.client.records.content import HolderState, OpenedContent
+
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import Reference
@@ -117,7 +118,7 @@ def permit(view: View, reference: Reference, own_member: MemberName) -> None:
     if not may_read(access, content, view.reader, version.number):
         raise LedgerError(Code.NOT_A_READER, str(reference))
     if not may_hold(content, own_member, version.number):
-        raise LedgerError(Code.MIRROR_NOT_A_HOLDER, f"{reference}; it belongs to {own_member}")
+        raise LedgerError(Code.MIRROR_NOT_A_HOLDER, str(reference))
 
 
 def _permitted(

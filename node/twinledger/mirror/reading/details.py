@@ -139,9 +139,7 @@ def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:
     commands: list[Command] = twin_content(twin_id, leaves)[COMMAND.plural]
     pairs = sorted(zip(leaves, commands, strict=True), key=lambda pair: pair[1].number)
     return {
-        key.decode(): command
-        for (key, _), command in pairs
-        if _is_reached(moment, command.origin)
+        key.decode(): command for (key, _), command in pairs if _is_reached(moment, command.origin)
     }
 
 

@@ -26,7 +26,7 @@ MODEL = {
 DAY = "from=2025-01-01&to=2025-01-02"
 POSTED = {"check_rule", "try_rule"}
 RULE = 'rule low-flow for twin "pump-7" when telemetry.flow < 2 then raise low(1) send go within 1m'
-NO_JSON = {"stream_updates", "post_transaction"}
+NO_JSON = {"stream_updates", "post_transaction", "get_file"}
 
 
 @pytest.fixture(scope="module")
@@ -45,12 +45,15 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         op.send_command("pump-7", "stop", 1, deadline=rig.ledger.now_us + 600_000_000),
         *restricted("pump-7", rig.admit("d-guest"), "reported/flow"),
     )
+    rig.wait_for(rig.ledger.content.set("pump-7", {"price": b"dear"}).height)
     block, twin = f"/blocks/{written.height}", "/twins/pump-7"
     return {
         "get_status": ["/status"],
         "list_twins": ["/twins?columns=flow&limit=1", "/twins?columns=flow&id=pump-7"],
         "get_twin": [f"{twin}?proof=true", "/twins/tank-1?time=now%2B1s"],
         "get_value": [f"{twin}/values/flow?proof=true"],
+        "get_content": [f"{twin}/contents/reported/price"],
+        "list_holders": [f"{twin}/holders/reported/price"],
         "list_updates": [f"{twin}/history"],
         "get_update": [f"{twin}/history/1"],
         "list_quantities": ["/quantities"],

@@ -7,14 +7,14 @@ from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.wire import from_message
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
-from twinledger.mirror.explorer.pages import twin_contents
-from twinledger.mirror.reading import contents
-from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.pages import twin_contents
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import TELEMETRY

@@ -1,28 +1,28 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
 import json
-from collections.abc import Collection, Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import is_file
-from twinledger.mirror.explorer.pages import twin_contents
-from twinledger.mirror.reading.contents import ContentDetail
-from twinledger.twins.content.records import Content
-from twinledger.twins.records import Origin
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import twin_contents
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.graphs import questions
 from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.access_rules import Effect, Rule
 from twinledger.twins.commands import Command
+from twinledger.twins.content.records import Content
+from twinledger.twins.records import Origin
 
 _VALUES_MAX: Final = 100
 _FILES_MAX: Final = 50

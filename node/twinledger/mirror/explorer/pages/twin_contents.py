@@ -5,8 +5,8 @@ from functools import partial
 from typing import Final
 
 from twinledger.client.records.content import HolderState
+
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag, Tone

@@ -1,0 +1,156 @@
+"""Private values and files over REST: readers get them, and the mirror keeps nothing of them."""
+
+from contextlib import aclosing
+
+import pytest
+import requests
+from sqlalchemy import select
+
+from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from tests.user import until
+from twinledger.client import operations as op
+from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import contents
+
+READER, OTHER, BLIND = "c-reader", "c-other", "c-blind"
+READERS = [f"identity:utility/{name}" for name in (READER, BLIND)]
+MARKER = "marker-5be1c07d"
+LONG = MARKER.encode().ljust(CHUNK_BYTES + 7, b"x")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def logins(rig: Rig) -> None:
+    for name in (READER, OTHER, BLIND):
+        rig.admit(name)
+
+
+def private(rig: Rig, twin_id: str, value: object, **options) -> int:
+    receipt = rig.ledger.content.set(twin_id, {"price": value}, readers=READERS, **options)
+    rig.wait_for(receipt.height)
+    return receipt.height
+
+
+def attach(rig: Rig, twin_id: str, name: str, raw: bytes, **options) -> None:
+    rig.wait_for(
+        rig.ledger.content.attach(twin_id, raw, name=name, readers=READERS, **options).height
+    )
+
+
+@pytest.fixture(scope="module")
+def vault(rig: Rig, logins: None) -> str:
+    rig.write(op.create_twin("vault", set={"a": 1}), *restricted("vault", BLIND, "reported/a"))
+    private(rig, "vault", MARKER)
+    attach(rig, "vault", "long.bin", LONG)
+    return "/twins/vault"
+
+
+def test_a_reader_gets_the_value_and_the_file_and_another_only_the_record(rig, vault):
+    assert rig.get(f"{vault}/values/price", READER)["value"] == MARKER
+    assert rig.request(f"{vault}/files/long.bin", READER).content == LONG
+    assert rig.get(f"{vault}/contents/file/long.bin", READER)["size"] == len(LONG)
+    for path in ("values/price", "files/long.bin"):
+        assert rig.refusal(f"{vault}/{path}", OTHER) == (403, "NOT_A_READER")
+    for path in ("reported/price", "file/long.bin"):
+        detail = rig.get(f"{vault}/contents/{path}", OTHER)
+        assert (detail["refusal"], detail["value"], detail["size"]) == ("NOT_A_READER", None, 0)
+        assert detail["record"]["origin"]["authors"] == ["utility/admin"]
+    (holder,) = rig.get(f"{vault}/holders/reported/price", OTHER)
+    assert (holder["member"], holder["state"]) == ("utility", "holds")
+
+
+def test_a_reader_whom_the_policy_keeps_out_does_not_even_get_the_record(rig, vault):
+    twin = rig.get(vault, BLIND, proof="true")
+    assert (twin["contents"], twin["partial"]) == ([], True)
+    for path in ("contents/reported/price", "holders/reported/price", "files/long.bin"):
+        assert rig.refusal(f"{vault}/{path}", BLIND) == (404, "CONTENT_NOT_FOUND")
+
+
+def test_no_table_and_no_twin_has_anything_of_the_content(rig, vault):
+    rig.get(f"{vault}/values/price")
+    with rig.mirror.database.reading(None) as connection:
+        rows = {
+            name: connection.execute(select(table)).all()
+            for name, table in schema.metadata.tables.items()
+        }
+    assert ("vault", "reported/price") in [row[:2] for row in rows["contents"]]
+    assert MARKER not in repr([list(map(tuple, each)) for each in rows.values()])
+    assert MARKER not in rig.request(vault).text + rig.request(f"{vault}/history").text
+
+
+def test_only_pictures_and_pdfs_keep_their_type_and_nothing_may_run_or_be_cached(rig):
+    rig.write(op.create_twin("album"))
+    expected = {
+        "text/html": ("application/octet-stream", "attachment", "DENY"),
+        "image/svg+xml": ("application/octet-stream", "attachment", "DENY"),
+        "image/png": ("image/png", "inline", "DENY"),
+        "application/pdf": ("application/pdf", "inline", "SAMEORIGIN"),
+    }
+    for media_type, (sent_as, disposition, framing) in expected.items():
+        attach(rig, "album", "page", b"<script>hit()</script>", media_type=media_type)
+        headers = rig.request("/twins/album/files/page").headers
+        assert (headers["Content-Type"], headers["X-Frame-Options"]) == (sent_as, framing)
+        assert headers["Content-Disposition"] == f'{disposition}; filename="page"'
+        assert headers["Content-Security-Policy"].startswith("default-src 'none'")
+        assert "script-src" not in headers["Content-Security-Policy"]
+        assert headers["Cache-Control"] == "no-store"
+        assert headers["X-Content-Type-Options"] == "nosniff"
+
+
+def test_earlier_values_are_there_until_they_are_erased_and_the_twin_stays_provable(rig):
+    rig.write(op.create_twin("ward"))
+    first = private(rig, "ward", 1, observed_at=DAY_US)
+    private(rig, "ward", 2)
+    price = "/twins/ward/values/price"
+    assert rig.get(price, READER)["value"] == 2
+    assert rig.get(price, READER, at=first)["value"] == 1
+    assert rig.get(price, READER, time=DAY_US)["value"] == 1
+    assert rig.refusal(price, READER, time=DAY_US - 1) == (404, "PROPERTY_NOT_FOUND")
+    assert rig.get("/twins/ward/contents/reported/price", READER, version=2)["value"] == 1
+    assert rig.get("/twins/ward", READER, at=first, proof="true")["contents"][0]["number"] == 2
+
+    rig.wait_for(rig.ledger.content.erase("ward", "price").height)
+    assert rig.refusal(price, READER) == rig.refusal(price, at=first) == (409, "CONTENT_ERASED")
+    assert rig.get("/twins/ward", proof="true")["contents"][0]["erasure"]["authors"]
+    holders = "/twins/ward/holders/reported/price"
+    until(lambda: rig.get(holders)[0]["state"] == "destroyed", "the node destroys it")
+
+
+def test_a_reader_that_was_added_to_the_mirrors_records_fails_the_twins_proof(rig, vault):
+    key = b"content/vault/reported/price"
+    with rig.mirror.database.reading(None) as connection:
+        raw = connection.scalar(select(schema.records.c.value).filter_by(key=key))
+    is_sqlite = rig.database_url.startswith("sqlite")
+    where = f"key = x'{key.hex()}'" if is_sqlite else f"key = '\\x{key.hex()}'"
+    with rig.tampered("records", "value", raw.replace(b"c-blind", b"c-other"), where):
+        assert rig.refusal(vault, proof="true")[1] == "PROOF_DIFFERS"
+
+
+def test_a_download_ends_when_its_reader_is_removed(rig):
+    rig.write(op.create_twin("archive"))
+    attach(rig, "archive", "long.bin", LONG)
+    (record,) = rig.ledger.content.find("archive")
+    stream = contents.chunks(rig.mirror, f"utility/{READER}", record.reference)
+
+    async def next_chunk() -> bytes:
+        return await anext(stream)
+
+    assert rig.run(next_chunk()) == LONG[:CHUNK_BYTES]
+    rig.wait_for(rig.ledger.content.unshare("archive", "long.bin", READERS[:1]).height)
+    with pytest.raises(LedgerError) as caught:
+        rig.run(next_chunk())
+    assert caught.value.code is Code.NOT_A_READER
+
+
+def test_a_download_that_fails_midway_cannot_look_whole(rig, vault, monkeypatch):
+    whole = contents.chunks
+
+    async def failing(*arguments):
+        async with aclosing(whole(*arguments)) as stream:
+            yield await anext(stream)
+        raise LedgerError(Code.CONTENT_MISMATCH)
+
+    monkeypatch.setattr(contents, "chunks", failing)
+    with pytest.raises(requests.RequestException):
+        rig.request(f"{vault}/files/long.bin")
