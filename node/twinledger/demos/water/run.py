@@ -21,6 +21,7 @@ from twinledger.demos.water.outage import Outage, Timeline
 from twinledger.demos.water.reading_back import await_equal_heads, count, read_as
 from twinledger.demos.water.result import LeaderLoss, Result
 from twinledger.demos.water.scenario import Reading, readings, yesterday
+from twinledger.demos.water.service import record_service
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import invariant
@@ -189,6 +190,8 @@ def demonstrated(
                 devnet.mirror.start(devnet.layout)
                 progress.console.print(f"Watch it in a browser: {devnet.mirror.url()}")
             result = asyncio.run(run(devnet, steps, progress))
+            if mirror:
+                asyncio.run(record_service(devnet.layout, PUMP))
         yield devnet, result
     finally:
         devnet.down()

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.client.records.content import HolderState, OpenedContent
-
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import Reference

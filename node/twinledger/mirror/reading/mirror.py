@@ -31,7 +31,7 @@ def node_calls_per_second(view: View) -> float:
 
 @contextmanager
 def as_mirror() -> Iterator[None]:
-    """Surrounds a call to the node, so that a refusal of the mirror is not taken for a visitor's."""
+    """Surrounds a call to the node, so that no visitor takes the mirror's refusal for its own."""
     try:
         yield
     except LedgerError as error:

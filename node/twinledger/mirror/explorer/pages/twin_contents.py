@@ -5,7 +5,6 @@ from functools import partial
 from typing import Final
 
 from twinledger.client.records.content import HolderState
-
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.mirror.explorer import claims, elements, verifying, words

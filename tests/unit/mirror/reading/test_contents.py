@@ -1,0 +1,42 @@
+"""The mirror decides for its visitor, since its node would give it all that its member holds."""
+
+from tests.unit.execution.chain import MAKER, START_US, UTILITY
+from tests.unit.mirror.mirrored import Mirrored
+from twinledger.client import operations as op
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
+from twinledger.mirror.reading import contents
+from twinledger.mirror.reading.view import View
+
+PRICE = "reported/price"
+OWN = ["member:utility"]
+
+
+def test_a_visitor_gets_only_versions_that_its_own_member_and_the_mirrors_may_hold(tmp_path):
+    def refusal(visitor, version: int, mirror_of: str = "utility") -> Code | None:
+        with mirrored.database.reading(None) as connection:
+            view = View.open(connection, visitor.identity, START_US)
+            reference = contents.get(view, "pump", PRICE, version).reference
+            try:
+                contents.permit(view, reference, MemberName(mirror_of))
+            except LedgerError as error:
+                return error.code
+        return None
+
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        puts = [op.put_content("pump", PRICE, bytes([n]) * 32, OWN) for n in (2, 3)]
+        mirrored.run(op.create_twin("pump"), *puts)
+        assert refusal(UTILITY, 2) is None
+        assert refusal(UTILITY, 3, mirror_of="maker") is Code.MIRROR_NOT_A_HOLDER
+        assert refusal(MAKER, 3) is Code.NOT_A_READER  # although an admin reads every twin
+
+        mirrored.run(op.share_content("pump", PRICE, add=["member:maker"]))
+        assert (refusal(MAKER, 2), refusal(MAKER, 3)) == (Code.NOT_A_READER, None)
+        mirrored.run(op.share_content("pump", PRICE, remove=["member:maker"]))
+        assert refusal(MAKER, 3) is Code.NOT_A_READER
+
+        mirrored.run(op.erase_content("pump", PRICE))
+        assert refusal(UTILITY, 3) is Code.CONTENT_ERASED
+        assert mirrored.rows("SELECT version, readers, erased FROM contents") == [(3, "", True)]
+        holders = mirrored.rows("SELECT member, since, asked FROM content_holders ORDER BY member")
+        assert holders == [("maker", 0, 5), ("utility", 0, 6)]
