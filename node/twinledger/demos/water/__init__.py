@@ -7,6 +7,6 @@ restarted. Then the clients' receipts are compared with the blocks that all four
 demo never touches a node's data or memory: it sees what any member sees.
 
 Read in this order: ``network`` and ``hydraulics`` (the input), ``gateways`` and ``scenario`` (the
-transactions), ``chain`` and ``tally`` (the counting), ``consortium``, ``delivery``, ``outage`` and
-``reading_back`` (the steps), ``run`` (all of them), then ``result`` and ``report``.
+transactions), ``chain`` and ``tally`` (the counting), ``consortium``, ``delivery``, ``outage``,
+``reading_back`` and ``service`` (the steps), ``run`` (all of them), then ``result`` and ``report``.
 """

@@ -83,7 +83,7 @@ async def get_file(
 class _Download(Response):
     """A file that is sent while the node delivers it."""
 
-    def __init__(self, detail: ContentDetail, chunks: AsyncGenerator[bytes]) -> None:
+    def __init__(self, detail: ContentDetail, chunks: AsyncGenerator[bytes, None]) -> None:
         super().__init__()
         self._detail, self._chunks = detail, chunks
 

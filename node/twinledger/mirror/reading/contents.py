@@ -20,7 +20,7 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import MemberName, member_of
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.mirror import Mirror, as_mirror, node_calls_per_second
+from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor, node_calls_per_second
 from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.content.records import Content, find_content, find_version
@@ -169,7 +169,7 @@ async def _open(
 
 def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
     if opened.error is not None:
-        return ContentDetail(detail.record, opened.error.code.value)
+        return ContentDetail(detail.record, for_visitor(opened.error).code.value)
     return replace(
         detail,
         value=opened.value,
@@ -180,7 +180,9 @@ def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
     )
 
 
-async def chunks(mirror: Mirror, identity: str, reference: Reference) -> AsyncGenerator[bytes]:
+async def chunks(
+    mirror: Mirror, identity: str, reference: Reference
+) -> AsyncGenerator[bytes, None]:
     """Yields a version's verified chunks, each only if the identity may still read it."""
     async with aclosing(mirror.follower.ledger.content.read(reference)) as stream:
         while True:

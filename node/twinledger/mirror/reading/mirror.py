@@ -29,16 +29,21 @@ def node_calls_per_second(view: View) -> float:
     return load_consortium(view.state).limits.max_requests_per_s * _RATE_SHARE
 
 
+def for_visitor(error: LedgerError) -> LedgerError:
+    """Returns the node's error so that no visitor takes a refusal of the mirror for its own."""
+    if CATALOGUE[error.code].status not in (entry.UNKNOWN_CALLER, entry.DENIED):
+        return error
+    detail = f"the node refuses the mirror, not you: {error.summary}"
+    return LedgerError(Code.CONNECTION_LOST, detail)
+
+
 @contextmanager
 def as_mirror() -> Iterator[None]:
-    """Surrounds a call to the node, so that no visitor takes the mirror's refusal for its own."""
+    """Surrounds a call to the node, and raises its error as `for_visitor` returns it."""
     try:
         yield
     except LedgerError as error:
-        if CATALOGUE[error.code].status in (entry.UNKNOWN_CALLER, entry.DENIED):
-            detail = f"the node refuses the mirror, not you: {error.summary}"
-            raise LedgerError(Code.CONNECTION_LOST, detail) from error
-        raise
+        raise for_visitor(error) from None
 
 
 def _wall_clock_us() -> int:
