@@ -90,7 +90,7 @@ class _Download(Response):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async with aclosing(self._chunks):
             first = await anext(self._chunks, b"")  # until here an error still has its own status
-            answer = StreamingResponse(self._all(first), headers=self._headers())
+            answer = StreamingResponse(self._all(first), headers=self._description())
             try:
                 await answer(scope, receive, send)
             except LedgerError as error:
@@ -102,7 +102,7 @@ class _Download(Response):
         async for chunk in self._chunks:
             yield chunk
 
-    def _headers(self) -> dict[str, str]:
+    def _description(self) -> dict[str, str]:
         detail = self._detail
         inline = detail.media_type in (*PICTURES, PDF)
         # The name in the twin, which everybody saw, and not the one that only the author knew.

@@ -209,7 +209,7 @@ async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> lis
             each.state,
             each.owes_deletion,
             each.statement,
-            each.error and each.error.code.value,
+            None if each.error is None else each.error.code.value,
         )
         for status in every
         if status.path == path  # the others lie below the path, and may be hidden

@@ -26,7 +26,7 @@ def logins(rig: Rig) -> None:
         rig.admit(name)
 
 
-def private(rig: Rig, twin_id: str, value: object, **options) -> int:
+def private(rig: Rig, twin_id: str, value: int | str, **options) -> int:
     receipt = rig.ledger.content.set(twin_id, {"price": value}, readers=READERS, **options)
     rig.wait_for(receipt.height)
     return receipt.height
