@@ -14,13 +14,14 @@ from fastapi import APIRouter, Path, Query, Response
 from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
+from twinledger.client.records.content import HolderStatus
 from twinledger.ledger.content.reference import FILE, content_path
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.api.answering import BYTES, describe, json_answer
 from twinledger.mirror.api.asking import Asker, TwinId
 from twinledger.mirror.api.exporting import InTurn
 from twinledger.mirror.reading import contents
-from twinledger.mirror.reading.contents import ContentDetail, HolderReport
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.web.headers import PDF, PICTURES
 from twinledger.mirror.web.server import hang_up
 
@@ -31,7 +32,7 @@ _logger: Final = logging.getLogger(__name__)
 ContentPath = Annotated[
     str,
     Path(
-        description="`reported/PATH`, `desired/PATH` or `file/NAME`.", examples=["reported/price"]
+        description="`holdered/PATH`, `desired/PATH` or `file/NAME`.", examples=["holdered/price"]
     ),
 ]
 Version = Annotated[
@@ -49,11 +50,11 @@ async def get_content(
     return await json_answer(detail)
 
 
-@router.get("/twins/{twin}/holders/{path:path}", **describe(list[HolderReport]))
+@router.get("/twins/{twin}/holders/{path:path}", **describe(list[HolderStatus]))
 async def list_holders(asker: Asker, twin: TwinId, path: ContentPath) -> Response:
     """Returns which members hold a private value or file, and which have destroyed it."""
-    reports = await contents.holders(asker.mirror, asker.identity, twin, content_path(path))
-    return await json_answer(reports)
+    holders = await contents.holders(asker.mirror, asker.identity, twin, content_path(path))
+    return await json_answer(holders)
 
 
 @router.get(

@@ -15,13 +15,14 @@ from typing import Any, Final, TypeAlias, Union, get_args, get_origin, get_type_
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
+from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor, TransactionReceipt
 from twinledger.compiled.declarations import as_declared
 from twinledger.consortium.members import Member
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import invariant
+from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.mirror.reading.answers import Page
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.range_totals import Totals
@@ -50,6 +51,11 @@ _PLAIN: Final[dict[object, Schema]] = {
     str: {"type": "string"},
     bytes: _HEX,
     Cursor: {"type": "string", "pattern": "^[0-9]+:[0-9]+$"},
+    LedgerError: {
+        "type": "object",
+        "properties": {"code": {"type": "string"}, "message": {"type": "string"}},
+    },
+    OpenedContent: {"description": "Absent here; a mirror has it under /twins/{twin}/contents."},
     Subject: {"type": "string"},
     Timestamp: {"$ref": f"{_REFERENCE}TypedValue"},
 }

@@ -10,11 +10,10 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from twinledger.client.records.content import HolderState, OpenedContent
+from twinledger.client.records.content import HolderStatus, OpenedContent
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import MemberName, member_of
@@ -59,24 +58,6 @@ class ContentDetail:
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
         return record_to_json(self, value=value_to_json(self.value))
-
-
-@dataclass(frozen=True, slots=True)
-class HolderReport:
-    """One member that holds or held a private value or a file.
-
-    Attributes:
-        state: Its state, by the ledger's record and its own statement.
-        owes_deletion: Whether it was asked to destroy copies, and has not confirmed that.
-        statement: Its newest statement, whose signature the mirror has checked; None without one.
-        error: The code of the reason why it gave no statement just now; None if it did.
-    """
-
-    member: str
-    state: HolderState
-    owes_deletion: bool
-    statement: Statement | None
-    error: str | None
 
 
 def get(view: View, twin_id: str, path: str, version: int | None = None) -> Content:
@@ -194,7 +175,7 @@ async def chunks(
             yield chunk
 
 
-async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> list[HolderReport]:
+async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> list[HolderStatus]:
     """Returns the holders' verified statements, to whoever may read a path's record."""
 
     def prepare(view: View) -> float:
@@ -203,18 +184,8 @@ async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> lis
 
     with await mirror.proofs.take(identity, await mirror.ask(identity, prepare)), as_mirror():
         every = await mirror.follower.ledger.content.status(twin_id, path)
-    return [
-        HolderReport(
-            each.member,
-            each.state,
-            each.owes_deletion,
-            each.statement,
-            None if each.error is None else each.error.code.value,
-        )
-        for status in every
-        if status.path == path  # the others lie below the path, and may be hidden
-        for each in status.holders
-    ]
+    # The others lie below the path, and may be hidden.
+    return [each for status in every if status.path == path for each in status.holders]
 
 
 def _member(mirror: Mirror) -> MemberName:

@@ -4,14 +4,14 @@ from collections.abc import Awaitable, Sequence
 from functools import partial
 from typing import Final
 
-from twinledger.client.records.content import HolderState
+from twinledger.client.records.content import HolderState, HolderStatus
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import contents
-from twinledger.mirror.reading.contents import ContentDetail, HolderReport
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.web.headers import PDF, PICTURES
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.content.records import Content
@@ -70,7 +70,7 @@ def audience(visit: Visit, record: Content) -> None:
 
 
 async def _ask_holders(visit: Visit, record: Content) -> None:
-    def load() -> Awaitable[list[HolderReport]]:
+    def load() -> Awaitable[list[HolderStatus]]:
         return contents.holders(visit.mirror, visit.identity, record.twin_id, record.path)
 
     with verifying.dialog(visit, "Holders"):
@@ -83,18 +83,20 @@ async def _ask_holders(visit: Visit, record: Content) -> None:
     await answers.reload()
 
 
-def _draw_holders(reports: Sequence[HolderReport]) -> None:
-    for report in reports:
+def _draw_holders(holders: Sequence[HolderStatus]) -> None:
+    for holder in holders:
         with elements.line(classes="entry"):
             with elements.line(classes="grows"):
-                elements.text(report.member, "name")
-                if report.statement:
-                    elements.note(f"signed {words.moment(report.statement.time_us, seconds=True)}")
-                if problem := report.error or (report.statement and report.statement.problem):
-                    elements.note(f"problem: {problem}")
-                if report.owes_deletion and report.state is not HolderState.ASKED:
+                elements.text(holder.member, "name")
+                if holder.statement:
+                    elements.note(f"signed {words.moment(holder.statement.time_us, seconds=True)}")
+                if holder.error:
+                    elements.note(holder.error.message)
+                elif holder.statement and holder.statement.problem:
+                    elements.note(f"It reports the problem {holder.statement.problem}.")
+                if holder.owes_deletion and holder.state is not HolderState.ASKED:
                     elements.note("It has not confirmed destroying earlier copies.")
-            elements.badge(*_STATES[report.state])
+            elements.badge(*_STATES[holder.state])
 
 
 def files(visit: Visit, details: Sequence[ContentDetail], total: int) -> None:
