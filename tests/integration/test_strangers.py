@@ -306,7 +306,8 @@ def call_peer(peer: SingleNode, method: MethodDescriptor, kind: str) -> str:
             for _ in call(iter([request.SerializeToString()]), timeout=30):
                 return LET_IN
         except grpc.RpcError as error:
-            if error.code() is grpc.StatusCode.UNAVAILABLE:
+            # A node without a leader answers UNAVAILABLE too, but with its reason.
+            if error.code() is grpc.StatusCode.UNAVAILABLE and not error.trailing_metadata():
                 return "NO_CONNECTION"
             code = code_of(error)
             return code if code.startswith("PEER_") else LET_IN

@@ -183,6 +183,6 @@ async def _receive(folder: Path, pipe: Connection) -> None:
 
 async def _copy(source: Path, address: str, certificate: bytes) -> None:
     async with open_channel(address, certificate) as channel:
-        write: Any = channel.stream_unary("/Copy/Write")
+        write: Any = channel.stream_unary("/Copy/Write", None, None)
         with source.open("rb") as file:
             await write(read_chunks(file))

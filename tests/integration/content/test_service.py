@@ -106,7 +106,8 @@ def test_a_staging_continues_after_a_wrong_chunk_and_is_served_only_once_it_is_p
     assert refusal(lambda: version.stage([])) == "BAD_REQUEST"
     progress = version.stage([last])
     assert (progress[0].chunks, progress[-1].chunks) == (1, 2)
-    assert (progress[0].holders, progress[-1].holders) == ([], ["utility"])
+    assert not progress[0].holders
+    assert progress[-1].holders == ["utility"]
     assert refusal(lambda: list(version.read())) == "CONTENT_NOT_FOUND"
     version.put()
     assert list(version.read()) == [version.header, first, last]
