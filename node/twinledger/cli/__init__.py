@@ -8,6 +8,6 @@ logic that others need, and nothing imports this package. A command's module is 
 the command runs; if a library is missing, the error names the extra to install.
 
 Read in this order: ``__main__`` (the entry point), ``root`` (the table of commands), ``shell``
-(what all commands share), then any topic: ``twins``, ``transactions``, ``consortium``, ``nodes``,
-``local``, ``verify`` with ``verify_page``.
+(what all commands share), then any topic: ``twins``, ``content``, ``transactions``, ``consortium``,
+``nodes``, ``local``, ``verify`` with ``verify_page``.
 """

@@ -43,6 +43,13 @@ COMMANDS = {
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),
+    "content": LazyCommand(
+        f"{_HERE}.content.status",
+        "content",
+        "client",
+        "See who holds private values and files, and who erased them.",
+        _USING,
+    ),
     "tx": LazyCommand(
         f"{_HERE}.transactions.tx",
         "tx",

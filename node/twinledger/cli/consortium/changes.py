@@ -15,10 +15,11 @@ from twinledger.cli.consortium.rendering import (
     quorum_warnings,
     receipt_text,
 )
+from twinledger.cli.content.warnings import removal_warnings
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.output import print_json, print_warnings
 from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
@@ -152,6 +153,7 @@ def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
     """Plans a change and prints its effects."""
 
     async def work(ledger: Ledger) -> tuple[ConsortiumState, Collection[NodeId]]:
+        print_warnings(await removal_warnings(ledger, change))
         return await ledger.consortium(allow_uncertified=True), await answering_nodes(ledger)
 
     now, answering = connection.run(work)
@@ -175,6 +177,7 @@ def propose(change: Change, as_json: bool, connection: Connection) -> None:
         answering = await answering_nodes(ledger)
         for warning in (*namespace_warnings(planned), *quorum_warnings(planned, answering)):
             click.echo(f"Warning: {warning}", err=True)
+        print_warnings(await removal_warnings(ledger, change))
         return await ledger.submit(propose_operation(planned.ground, planned.change))
 
     receipt = connection.run_up_to_date(work)

@@ -13,10 +13,11 @@ from twinledger.cli.consortium.rendering import (
     receipt_text,
     replacement_warnings,
 )
+from twinledger.cli.content.warnings import removal_warnings
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.output import print_json, print_warnings
 from twinledger.client import Ledger, Operation, TransactionReceipt, operations
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -84,6 +85,7 @@ def vote(number: int, approve: bool | None, as_json: bool, connection: Connectio
             print_basis(now)
         if approve and isinstance(proposal.change, RemoveMember):
             await check_removal(ledger, now.plan(proposal.change))
+            print_warnings(await removal_warnings(ledger, proposal.change))
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
     _print_outcome(connection.run_up_to_date(work), as_json)

@@ -24,8 +24,8 @@ _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
 _STILL_STORED: Final = (
     "access rules hide nothing from a member that runs a node. Its disk holds every value, past "
-    "and future, and its admins and auditors may read them all. Encrypt a secret before you "
-    "write it, or keep it off the ledger."
+    "and future, and its admins and auditors may read them all. Keep a secret in a private "
+    "property instead (docs/privacy.md)."
 )
 
 

@@ -2,6 +2,8 @@
 
 import click
 
+from twinledger.cli.content.files import attach, fetch, files
+from twinledger.cli.content.sharing import erase, share, unshare
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.devices import answer, list_commands, send_command
 from twinledger.cli.twins.proving import prove
@@ -27,6 +29,8 @@ def twin() -> None:
 
     A VALUE is read as JSON, or else as text: 13 is an int, 13.0 a double, true a bool, on is text.
     Bytes are {"$bytes": "base64"}, times {"$time_us": microseconds since 1970}.
+
+    Every member sees every value, except files and the properties that are set with --for.
     """
 
 
@@ -38,6 +42,12 @@ for _command in (
     relate,
     unrelate,
     retire,
+    attach,
+    files,
+    fetch,
+    share,
+    unshare,
+    erase,
     record,
     print_samples,
     migrate,

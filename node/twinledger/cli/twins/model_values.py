@@ -27,6 +27,7 @@ _Result = TypeVar("_Result")
 async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     """Returns a space and the unit for each property and series that has one, by path."""
     paths = [*(each.path for each in twin.properties), *(each.name for each in twin.series)]
+    paths += [each.path.partition("/")[2] for each in twin.opened]
     if not twin.model.startswith(CHECKED_PREFIX) or not paths:
         return {}
     models = {key: each.model for key, each in (await ledger.models.resolve(twin.model)).items()}
@@ -57,7 +58,7 @@ async def as_meant(
 async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a command's arguments with each value in the form that the model needs.
 
-    They stay as they are if the caller may not read which model the twin has.
+    They stay as they are if the twin has no model, or the caller may not read which.
     """
     meant = dict(arguments)
     if not any(arguments.get(name) for name in (*_SECTIONS, *_TYPES)):
@@ -67,6 +68,8 @@ async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[
     except LedgerError as error:
         if error.code is not Code.TWIN_NOT_FOUND:
             raise
+        return meant
+    if not arguments.get("model") and not model_id.startswith(CHECKED_PREFIX):
         return meant
     compiled: dict[str, CompiledModel] = {}
     for key, record in (await ledger.models.resolve(model_id)).items():

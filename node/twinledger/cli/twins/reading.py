@@ -5,6 +5,8 @@ from typing import Any
 
 import click
 
+from twinledger.cli.content.rendering import private_value_text, problem_warnings
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import moment_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
@@ -14,12 +16,23 @@ from twinledger.cli.shell.output import (
     print_json,
     print_json_line,
     print_table,
+    print_warnings,
     time_text,
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
 from twinledger.cli.twins.devices import print_requests
 from twinledger.cli.twins.model_values import units_of
-from twinledger.client import Cursor, Direction, Ledger, Timestamp, Twin, TwinSummary, TwinUpdate
+from twinledger.client import (
+    Cursor,
+    Direction,
+    Ledger,
+    Section,
+    Timestamp,
+    Twin,
+    TwinSummary,
+    TwinUpdate,
+)
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json
 
 at_option = click.option(
@@ -138,22 +151,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
             ("at height", twin.height),
         ]
     )
-    if twin.properties:
-        click.echo()
-        print_table(
-            ("PROPERTY", "SIDE", "VALUE", "BY", "OBSERVED", "BLOCK TIME"),
-            [
-                (
-                    each.path,
-                    each.section,
-                    value_text(each.value, full=full) + units.get(each.path, ""),
-                    ",".join(each.origin.authors),
-                    time_text(each.origin.observed_at_us),
-                    time_text(each.origin.block_time_us),
-                )
-                for each in twin.properties
-            ],
-        )
+    _print_properties(twin, units, full)
     if twin.relationships:
         click.echo()
         rows = [(each.name, each.target_id) for each in twin.relationships]
@@ -174,6 +172,48 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
             ],
         )
     print_requests(twin, full)
+    if count := sum(each.reference.is_file for each in twin.contents if each.readers):
+        noun = "file" if count == 1 else "files"
+        click.echo(f"\nIt has {count} {noun}: {next_command(Step.LIST_FILES)}")
+    print_warnings(problem_warnings(twin.opened))
+
+
+def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
+    """Prints public and private properties in one table; readers only if there is a private one."""
+    entries = [
+        (each.section.value, each.path, value_text(each.value, full=full) + unit, each.origin, "")
+        for each in twin.properties
+        for unit in [units.get(each.path, "")]
+    ]
+    opened = {each.path: each for each in twin.opened}
+    private = [each for each in twin.contents if not each.reference.is_file]
+    for content in private:
+        section, _, path = content.path.partition("/")
+        if content.erasure and not content.readers:
+            entries.append((section, path, "(erased)", content.erasure, ""))
+        else:
+            text = private_value_text(opened.get(content.path), full=full, unit=units.get(path, ""))
+            entries.append((section, path, text, content.origin, ", ".join(content.readers)))
+    if not entries:
+        return
+    if private:
+        entries.sort(key=lambda entry: (entry[0] != Section.REPORTED.value, entry[1]))
+    columns = ("PROPERTY", "SIDE", "VALUE", "BY", "OBSERVED", "BLOCK TIME", "PRIVATE FOR")
+    rows = [
+        (
+            path,
+            section,
+            text,
+            ",".join(origin.authors),
+            time_text(origin.observed_at_us),
+            time_text(origin.block_time_us),
+            readers or None,
+        )
+        for section, path, text, origin, readers in entries
+    ]
+    width = len(columns) - (not private)
+    click.echo()
+    print_table(columns[:width], [row[:width] for row in rows])
 
 
 @click.command(
@@ -252,6 +292,10 @@ def _row(update: TwinUpdate, full: bool) -> tuple[Any, ...]:
 
 
 def _summary(update: TwinUpdate, full: bool) -> str:
+    if (opened := update.opened) and not opened.reference.is_file:
+        path = opened.path.replace("/", ":", 1).removeprefix("reported:")
+        mark = "" if opened.error else " (private)"
+        return f"update {path}={private_value_text(opened, full=full)}{mark}"
     partly = update.withheld and update.kind
     return operations_text([update.operation], full=full) + (" (partly withheld)" if partly else "")
 

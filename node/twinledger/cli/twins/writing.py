@@ -1,14 +1,18 @@
-"""The `twinledger twin` commands that change twins. Each submits one operation."""
+"""The `twinledger twin` commands that change twins. Each submits one transaction."""
 
 import functools
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
+from twinledger.cli.content.options import holder_options
+from twinledger.cli.content.rendering import reader_lines
+from twinledger.cli.content.values import private_arguments, require_public
+from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.connection import (
     Connection,
@@ -26,6 +30,7 @@ from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
     DoesNotFit,
+    Identity,
     Ledger,
     Operation,
     Simulation,
@@ -37,6 +42,7 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
 
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
+_VALUED: Final = ("values", "desired")
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
 _DESIRED = click.option(
@@ -77,9 +83,7 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
 
         async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
             async def attempt(meant: Operation) -> TransactionReceipt | Simulation:
-                if dry_run:
-                    return await ledger.simulate(meant, co_authors=[a.name for a in authors[1:]])
-                return await ledger.submit(meant, authors=authors)
+                return await submit_or_simulate(ledger, [meant], authors, dry_run=dry_run)
 
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
@@ -87,6 +91,15 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         print_result(connection.run(send), warnings, as_json=as_json)
 
     return submit
+
+
+async def submit_or_simulate(
+    ledger: Ledger, changes: Sequence[Operation], authors: Sequence[Identity], *, dry_run: bool
+) -> TransactionReceipt | Simulation:
+    """Submits a transaction or, in a dry run, asks what it would do."""
+    if dry_run:
+        return await ledger.simulate(*changes, co_authors=[each.name for each in authors[1:]])
+    return await ledger.submit(*changes, authors=authors)
 
 
 def value_argument(name: str, default: str | None = None) -> Callable[[Command], Command]:
@@ -102,9 +115,13 @@ def value_argument(name: str, default: str | None = None) -> Callable[[Command],
 
 
 def print_result(
-    result: TransactionReceipt | Simulation, warnings: Sequence[str], *, as_json: bool
+    result: TransactionReceipt | Simulation,
+    warnings: Sequence[str],
+    *,
+    as_json: bool,
+    notes: Sequence[str] = (),
 ) -> None:
-    """Prints what a transaction did, or what it would do."""
+    """Prints what a transaction did, or what it would do. `notes` follow a receipt for people."""
     if isinstance(result, Simulation):
         print_simulation(result, warnings, as_json=as_json)
     elif as_json:
@@ -113,6 +130,8 @@ def print_result(
         for line in event_lines(result):
             click.echo(line)
         click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
+        for note in notes:
+            click.echo(note)
         print_warnings(warnings)
 
 
@@ -176,6 +195,7 @@ def create(
     example="""
 twinledger twin set pump-7 flow=13.0 state=on --expected-version 3
 twinledger twin set pump-7 --increment starts=1 --delete note --desired flow=15.0
+twinledger twin set pump-7 price=4200 --for member:maintenance
 """,
 )
 @_TWIN
@@ -188,33 +208,82 @@ twinledger twin set pump-7 --increment starts=1 --delete note --desired flow=15.
     metavar="PATH=AMOUNT",
     help="Add to a number; an absent property counts as 0.",
 )
+@holder_options
 @expected_version_option
 @_OBSERVED
-@submits
-def set_properties(
-    twin_id: str,
-    values: tuple[str, ...],
-    desired: tuple[str, ...],
-    delete: tuple[str, ...],
-    increment: tuple[str, ...],
-    expected_version: int | None,
-    observed_at: int | None,
-) -> Operation:
+@dry_run_option
+@json_option
+@connection_options
+def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **typed: Any) -> None:
     """Changes properties of a twin, all or none.
 
     Deletions come first, then values, increments, and desired values.
+
+    With --for the values are private: only the readers' nodes get them, and they can be erased. A
+    property that is private stays so without --for.
     """
-    if not (values or desired or delete or increment):
+    if not any(typed[name] for name in ("values", "desired", "delete", "increment")):
         raise click.UsageError("say what to change, such as flow=12.5")
+    if typed["readers"] and (typed["delete"] or typed["increment"]):
+        raise click.UsageError("--for goes with values only, not with --delete or --increment")
+    _update(typed)  # finds mistakes before any node is asked
+    twin_id = typed["twin_id"]
+
+    async def send(ledger: Ledger) -> None:
+        paths = () if typed["readers"] else await ledger.content.private_paths(twin_id)
+        require_public(typed, paths, "delete", "increment")
+        puts: list[Operation] = []
+        if typed["readers"] or any(private_arguments(typed, name, paths) for name in _VALUED):
+            # Now, since the ledger cannot check a private value, and so never refuses it.
+            meant = await fitted_to_model(ledger, typed)
+            plain, puts = await _staged(ledger, meant, paths, dry_run=dry_run)
+            result = await submit_or_simulate(ledger, [*plain, *puts], (), dry_run=dry_run)
+        else:
+            result = await as_meant(
+                ledger,
+                typed,
+                lambda meant: submit_or_simulate(ledger, [_update(meant)], (), dry_run=dry_run),
+            )
+        put_paths = [each.put_content.path for each in puts]
+        warnings = await policy_warnings(ledger, twin_id, put_paths, typed["readers"])
+        print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
+
+    connection.run(send)
+
+
+def _update(typed: Mapping[str, Any]) -> Operation:
     return operations.update_twin(
-        twin_id,
-        set=assignments(values),
-        delete=delete,
-        increment=amounts(increment),
-        desired=assignments(desired),
-        expected_version=expected_version,
-        observed_at=observed_at,
+        typed["twin_id"],
+        set=assignments(typed["values"]),
+        delete=typed["delete"],
+        increment=amounts(typed["increment"]),
+        desired=assignments(typed["desired"]),
+        expected_version=typed["expected_version"],
+        observed_at=typed["observed_at"],
     )
+
+
+async def _staged(
+    ledger: Ledger, typed: Mapping[str, Any], paths: Collection[str], *, dry_run: bool
+) -> tuple[list[Operation], list[Operation]]:
+    """Stages the private values; returns the operations for the public changes, and for those."""
+    private = {
+        name: typed[name] if typed["readers"] else private_arguments(typed, name, paths)
+        for name in _VALUED
+    }
+    public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
+    is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
+    puts = await ledger.content.stage(
+        typed["twin_id"],
+        assignments(private["values"]),
+        desired=assignments(private["desired"]),
+        readers=typed["readers"],
+        copies=typed["copies"] or 0,
+        expected_version=None if is_mixed else typed["expected_version"],
+        observed_at=typed["observed_at"],
+        dry_run=dry_run,
+    )
+    return [_update({**typed, **public})] if is_mixed else [], puts
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin relate pump-7 feeds tank-1 --devnet D")
@@ -282,6 +351,8 @@ def migrate(
     authors = authors_of(connection, also)
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        if any(typed[name] for name in _VALUED):
+            require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
         meant = await fitted_to_model(ledger, typed)
         return await ledger.twins.migrate(
             typed["twin_id"],

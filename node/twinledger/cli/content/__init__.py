@@ -1,0 +1,7 @@
+"""The commands about private properties and files: `content`, and several of `twin`.
+
+They call `ledger.content` and print. docs/privacy.md describes them for their users.
+
+Read in this order: ``values`` (the private part of `twin set`), ``files``, ``sharing`` (with
+erasure), ``status`` (the `content` group); ``options``, ``rendering`` and ``warnings`` serve them.
+"""

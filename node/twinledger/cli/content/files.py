@@ -1,0 +1,202 @@
+"""`twin attach`, `twin files` and `twin fetch`."""
+
+from pathlib import Path
+
+import click
+
+from twinledger.cli.content.options import holder_options
+from twinledger.cli.content.rendering import (
+    problem_warnings,
+    progress_bar,
+    reader_lines,
+    size_text,
+    unread_text,
+)
+from twinledger.cli.content.warnings import policy_warnings
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
+from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import expected_version_option, json_option
+from twinledger.cli.shell.output import print_json, print_table, print_warnings, time_text
+from twinledger.cli.twins.writing import print_result, submit_or_simulate
+from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
+from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.json_form import record_to_json
+
+_TWIN = click.argument("twin_id", metavar="ID")
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin attach pump-7 manual.pdf --for member:maintenance --devnet D
+twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
+""",
+)
+@_TWIN
+@click.argument(
+    "source", metavar="FILE", type=click.Path(exists=True, dir_okay=False, path_type=Path)
+)
+@click.option("--name", help="Its name in the twin, which every member sees. Default: its own.")
+@click.option("--type", "media_type", default="", help="Its media type. Default: by its suffix.")
+@holder_options
+@expected_version_option
+@also_sign_option
+@dry_run_option
+@json_option
+@connection_options
+def attach(
+    *,
+    twin_id: str,
+    source: Path,
+    name: str | None,
+    media_type: str,
+    readers: tuple[str, ...],
+    copies: int | None,
+    expected_version: int | None,
+    also: tuple[Path, ...],
+    dry_run: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Attaches a file to a twin, or a new version of it. Only its readers' nodes get it.
+
+    Without --for, a new file is for your own member alone.
+    """
+    authors, public_name = authors_of(connection, also), _public_name(source, name)
+
+    async def work(ledger: Ledger) -> None:
+        with progress_bar(as_json=as_json) as progress:
+            put = await ledger.content.stage_file(
+                twin_id,
+                source,
+                name=public_name,
+                media_type=media_type,
+                readers=readers,
+                copies=copies or 0,
+                expected_version=expected_version,
+                progress=progress,
+                dry_run=dry_run,
+            )
+        result = await submit_or_simulate(ledger, [put], authors, dry_run=dry_run)
+        warnings = await policy_warnings(ledger, twin_id, [put.put_content.path], readers)
+        print_result(result, warnings, as_json=as_json, notes=reader_lines([put]))
+
+    connection.run_up_to_date(work)
+
+
+def _public_name(source: Path, name: str | None) -> str:
+    """Returns the file's name in the twin."""
+    if name is not None:
+        return name
+    try:
+        return names.path(source.name, 1)
+    except LedgerError as error:
+        message = f"{source.name!r} cannot be a name in a twin, so choose one with --name"
+        raise click.UsageError(f"{message}. {error.next_step}") from error
+
+
+@click.command(cls=ExampledCommand, example="twinledger twin files pump-7 --devnet D")
+@_TWIN
+@json_option
+@connection_options
+def files(twin_id: str, as_json: bool, connection: Connection) -> None:
+    """Lists a twin's files. Only readers see their sizes and types."""
+
+    async def work(ledger: Ledger) -> list[tuple[Content, OpenedContent]]:
+        contents = await ledger.content.find(twin_id, FILE)
+        present = [each for each in contents if each.readers and each.reference.is_file]
+        opened = await ledger.content.open(each.reference for each in present)
+        return list(zip(present, opened, strict=True))
+
+    pairs = connection.run(work)
+    if as_json:
+        entries = [record_to_json(content, opened=opened) for content, opened in pairs]
+        print_json({"twin": twin_id, "files": entries})
+        return
+    print_table(
+        ("FILE", "SIZE", "TYPE", "BY", "BLOCK TIME", "PRIVATE FOR"),
+        [
+            (
+                content.path.removeprefix(f"{FILE}/"),
+                unread_text(opened) or size_text(opened.size),
+                opened.media_type or None,
+                ",".join(content.origin.authors),
+                time_text(content.origin.block_time_us),
+                ", ".join(content.readers),
+            )
+            for content, opened in pairs
+        ],
+    )
+    print_warnings(problem_warnings(opened for _, opened in pairs))
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin fetch pump-7 manual.pdf --devnet D
+twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
+""",
+)
+@_TWIN
+@click.argument("name")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path),
+    default=".",
+    help="The file to write, or a folder for it. Default: this folder.",
+)
+@click.option(
+    "--version",
+    "number",
+    type=click.IntRange(1, 2**63 - 1),
+    metavar="N",
+    help="The file that was attached in this version of the twin. Default: the newest.",
+)
+@click.option("--force", is_flag=True, help="Replace a file that exists.")
+@json_option
+@connection_options
+def fetch(
+    twin_id: str,
+    name: str,
+    out: Path,
+    number: int | None,
+    force: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Fetches a twin's file, and checks it against the ledger.
+
+    The file appears only when it is complete. If this is interrupted, run it again: it continues.
+    """
+    name = name.removeprefix(f"{FILE}/")
+    # Never the name in the header: its author chose that, and nobody has seen it yet.
+    destination = out / name.rpartition("/")[2] if out.is_dir() else out
+    if destination.exists() and not force:
+        raise click.UsageError(f"{destination} exists; pass --force to replace it, or --out")
+
+    async def work(ledger: Ledger) -> OpenedContent:
+        try:
+            with progress_bar(as_json=as_json) as progress:
+                return await ledger.content.fetch(
+                    twin_id, name, destination, number=number or 0, progress=progress
+                )
+        except LedgerError as error:
+            if error.code is not Code.CONTENT_NOT_FOUND:
+                raise
+            detail = f"{error.detail}; see `{next_command(Step.LIST_FILES)}`"
+            raise LedgerError(error.code, detail) from error
+
+    opened = connection.run(work)
+    if as_json:
+        print_json(record_to_json(opened, file=str(destination)))
+    else:
+        click.echo(f"Wrote {destination} ({size_text(opened.size)}), checked against the ledger.")

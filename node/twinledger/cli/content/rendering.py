@@ -1,0 +1,97 @@
+"""Names, sizes, private values and the progress of a transfer, as text for people."""
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from twinledger.cli.shell.rendering import value_text
+from twinledger.client import Code, OpenedContent, Operation, Phase, Progress
+
+_UNREAD: Final = {
+    Code.NOT_A_READER: "(private)",
+    Code.ACCESS_DENIED: "(private)",
+    Code.CONTENT_ERASED: "(erased)",
+}
+_PHASES: Final = {
+    Phase.HASHING: "Reading",
+    Phase.SENDING: "Sending to your node",
+    Phase.COPYING: "Copying to another holder",
+    Phase.FETCHING: "Fetching",
+}
+
+
+def content_name(path: str) -> str:
+    """Returns a path as users type it: `price`, `desired/price` or `file/manual.pdf`."""
+    return path.removeprefix("reported/")
+
+
+def size_text(size: int) -> str:
+    """Returns a number of bytes such as `39 bytes` or `1.5 GiB`."""
+    for unit, power in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
+        if size >> power:
+            return f"{size / 2**power:.1f} {unit}"
+    return "1 byte" if size == 1 else f"{size} bytes"
+
+
+def unread_text(opened: OpenedContent | None) -> str | None:
+    """Returns why content could not be read, for a table's cell; None if it was read."""
+    if opened is None:
+        return _UNREAD[Code.NOT_A_READER]
+    if opened.error is None:
+        return None
+    return _UNREAD.get(opened.error.code, f"({opened.error.code})")
+
+
+def private_value_text(opened: OpenedContent | None, *, full: bool, unit: str = "") -> str:
+    """Returns a private value, or the reason why it is not shown."""
+    if opened is None or opened.error is not None:
+        return unread_text(opened) or ""
+    text = value_text(opened.value, full=full)
+    return f"{text} (does not fit the model)" if opened.mismatch else text + unit
+
+
+def problem_warnings(contents: Iterable[OpenedContent]) -> list[str]:
+    """Returns a warning for each value that is wrong, or that a reader did not get."""
+    warnings = []
+    for each in contents:
+        name = content_name(each.path)
+        if each.error is not None and each.error.code not in _UNREAD:
+            warnings.append(f"{name}: {each.error}")
+        elif each.mismatch:
+            warnings.append(f"{name} does not fit the twin's model: {each.mismatch}")
+    return warnings
+
+
+def reader_lines(puts: Iterable[Operation]) -> list[str]:
+    """Returns a line for each operation that stores content, which names its readers."""
+    return [
+        f"{content_name(put.path)} is private for {', '.join(put.readers)}"
+        for put in (each.put_content for each in puts)
+    ]
+
+
+@contextmanager
+def progress_bar(*, as_json: bool) -> Iterator[Callable[[Progress], None] | None]:
+    """Displays a transfer's progress if standard error is a terminal; yields its callback."""
+    if as_json or not sys.stderr.isatty():
+        yield None
+        return
+    from rich import console, progress  # slow to import
+
+    columns = (
+        progress.TextColumn("{task.description}"),
+        progress.BarColumn(),
+        progress.DownloadColumn(binary_units=True),
+        progress.TransferSpeedColumn(),
+        progress.TimeRemainingColumn(),
+    )
+    tasks: dict[Phase, progress.TaskID] = {}
+    with progress.Progress(*columns, console=console.Console(stderr=True), transient=True) as bars:
+
+        def update(now: Progress) -> None:
+            if now.phase not in tasks:  # a resumed transfer does not begin at 0
+                tasks[now.phase] = bars.add_task(_PHASES[now.phase], completed=now.done)
+            bars.update(tasks[now.phase], completed=now.done, total=now.size)
+
+        yield update

@@ -1,0 +1,195 @@
+"""`twin share`, `twin unshare` and `twin erase`."""
+
+import functools
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.content.rendering import content_name
+from twinledger.cli.content.warnings import policy_warnings
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
+from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.twins.writing import print_result
+from twinledger.client import Code, Content, Ledger, LedgerError, Twin
+from twinledger.ledger.catalogue.steps import Step
+
+_NOT_TAKEN_BACK: Final = (
+    "what was read cannot be taken back. A member that is no reader any more gets no new version "
+    "and is asked to destroy its copies, but nobody can force it."
+)
+_TWIN = click.argument("twin_id", metavar="ID")
+_NAME = click.argument("name")
+_READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
+
+
+def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
+    """Adds the common options; the command gets those for the SDK as `sending`."""
+
+    @also_sign_option
+    @dry_run_option
+    @json_option
+    @connection_options
+    @functools.wraps(command)
+    def with_options(
+        *, also: tuple[Path, ...], dry_run: bool, connection: Connection, **arguments: Any
+    ) -> None:
+        sending = {"authors": authors_of(connection, also), "dry_run": dry_run}
+        command(sending=sending, connection=connection, **arguments)
+
+    return with_options
+
+
+@click.command(
+    cls=ExampledCommand, example="twinledger twin share pump-7 price member:regulator --devnet D"
+)
+@_TWIN
+@_NAME
+@_READERS
+@_changes_content
+def share(
+    twin_id: str,
+    name: str,
+    readers: tuple[str, ...],
+    sending: dict[str, Any],
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Adds readers to the private properties and files at or below NAME.
+
+    A READER is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Its member's node gets the
+    newest version and all later ones.
+    """
+
+    async def work(ledger: Ledger) -> None:
+        result = await ledger.content.share(twin_id, name, readers, **sending)
+        paths = [each.path for each in await ledger.content.find(twin_id, name) if each.readers]
+        warnings = await policy_warnings(ledger, twin_id, paths, readers)
+        notes = [] if sending["dry_run"] else [f"To see it arrive: {_await_step(name)}"]
+        print_result(result, warnings, as_json=as_json, notes=notes)
+
+    connection.run_up_to_date(work)
+
+
+@click.command(
+    cls=ExampledCommand, example="twinledger twin unshare pump-7 price member:regulator --devnet D"
+)
+@_TWIN
+@_NAME
+@_READERS
+@_changes_content
+def unshare(
+    twin_id: str,
+    name: str,
+    readers: tuple[str, ...],
+    sending: dict[str, Any],
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Removes readers from the private properties and files at or below NAME.
+
+    A member that is no reader any more is asked to destroy its copies. What was read cannot be
+    taken back.
+    """
+    result = connection.run_up_to_date(
+        lambda ledger: ledger.content.unshare(twin_id, name, readers, **sending)
+    )
+    notes = [] if sending["dry_run"] else [f"To see who has confirmed: {_await_step(name)}"]
+    print_result(result, [_NOT_TAKEN_BACK], as_json=as_json, notes=notes)
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin erase patient-3 vitals --devnet D
+twinledger twin erase patient-3 --all --yes --devnet D
+""",
+)
+@_TWIN
+@click.argument("name", default="")
+@click.option("--all", "everything", is_flag=True, help="Erase all of the twin's, without a NAME.")
+@click.option("--yes", is_flag=True, help="Do not ask first.")
+@_changes_content
+def erase(
+    twin_id: str,
+    name: str,
+    everything: bool,
+    yes: bool,
+    sending: dict[str, Any],
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Erases every version of the private properties and files at or below NAME, for good.
+
+    Every node that holds them destroys them, and signs that it did. Public values cannot be erased.
+    """
+    if bool(name) == everything:
+        raise click.UsageError("say what to erase: either a NAME or --all")
+
+    async def look(ledger: Ledger) -> tuple[list[Content], list[str]]:
+        contents = await ledger.content.find(twin_id, name)
+        return contents, _unerasable_warnings(await ledger.twins.get(twin_id), name)
+
+    contents, warnings = connection.run_up_to_date(look)
+    if warnings and not contents:
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {warnings[0]}")
+    present = [each for each in contents if each.readers]
+    if present and not (yes or sending["dry_run"]):
+        _confirm(twin_id, present)
+    result = connection.run_up_to_date(
+        lambda ledger: ledger.content.erase(twin_id, name, everything=everything, **sending)
+    )
+    erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
+    notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
+    print_result(result, warnings, as_json=as_json, notes=[] if sending["dry_run"] else notes)
+
+
+def _unerasable_warnings(twin: Twin, name: str) -> list[str]:
+    """Returns warnings about what an erasure at or below a name leaves in the twin."""
+    keys = [
+        *((each.section.value, each.path) for each in twin.properties),
+        *(("telemetry", each.name) for each in twin.series),
+    ]
+    public = [
+        content_name(f"{top}/{path}")
+        for top, path in keys
+        if not name or any(f"{each}/".startswith(f"{name}/") for each in (path, f"{top}/{path}"))
+    ]
+    warnings = []
+    if public:
+        warnings.append(
+            "public values cannot be erased, since every member's node keeps them in its blocks."
+            f" These stay: {', '.join(public)}."
+        )
+    if twin.partial:
+        warnings.append("this identity may not read all of the twin, and erases only what it sees.")
+    return warnings
+
+
+def _confirm(twin_id: str, contents: list[Content]) -> None:
+    """Lists what will be erased and asks; raises unless the answer is yes."""
+    click.echo(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
+    for each in contents:
+        holders = ", ".join(holder.member for holder in each.holders if holder.since)
+        click.echo(f"  {content_name(each.path)}, held by {holders}", err=True)
+    click.echo("Erase them? [y/N] ", err=True, nl=False)
+    answer = sys.stdin.readline()
+    if not answer:
+        click.echo(err=True)
+        raise click.UsageError("nothing was erased; pass --yes to erase without being asked")
+    if answer.strip().lower() not in {"y", "yes"}:
+        raise click.ClickException("nothing was erased")
+
+
+def _await_step(name: str) -> str:
+    return next_command(Step.AWAIT_CONTENT, content_name=[name] if name else [])

@@ -1,0 +1,116 @@
+"""Warns of readers that a policy keeps out, and of content that a leaving member takes along."""
+
+import asyncio
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import aclosing
+from typing import Final
+
+from twinledger.cli.content.rendering import content_name
+from twinledger.cli.shell.advice import next_command
+from twinledger.client import Effect, Ledger, LedgerError, Permission, Role, Subject, TwinPolicy
+from twinledger.consortium.governance.changes import Change, RemoveMember
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.twins.access import Access
+from twinledger.twins.policy import NO_POLICY
+
+_SEARCH_SECONDS: Final = 5.0
+"""How long a warning may hold up a command: the member to be removed could stall the reads."""
+_NAMED_MAX: Final = 5
+
+
+async def policy_warnings(
+    ledger: Ledger, twin_id: str, paths: Sequence[str], readers: Sequence[str]
+) -> list[str]:
+    """Returns a warning for each reader of a path that the twin's policy does not let read it.
+
+    The change has been made by then, so a failure to find out is no error.
+    """
+    if not readers:
+        return []
+    try:
+        async with asyncio.timeout(_SEARCH_SECONDS):
+            policy = await ledger.access.policy(twin_id)
+            return [
+                _grant_advice(twin_id, policy, path, reader)
+                for path in (() if policy.partial else paths)
+                for reader in map(Subject.parse, readers)
+                if not await _admits(ledger, twin_id, policy, path, reader)
+            ]
+    except (LedgerError, TimeoutError):
+        return []
+
+
+async def _admits(
+    ledger: Ledger, twin_id: str, policy: TwinPolicy, path: str, reader: Subject
+) -> bool:
+    """Returns whether a reader may read a path; a whole member is judged by its operators."""
+    if reader.identity:
+        explanation = await ledger.access.explain(twin_id, path, identity=reader.identity)
+        return any(
+            each.allowed for each in explanation.decisions if each.permission is Permission.READ
+        )
+    rules = NO_POLICY
+    for rule in policy.rules:
+        rules = rules.with_rule(rule)
+    anybody = IdentityRecord(IdentityName(f"{reader.member}/*"), b"", reader.role or Role.OPERATOR)
+    access = Access(MemberName(policy.owner), rules, time.time_ns() // 1000)
+    return access.decide(anybody, Permission.READ, path).allowed
+
+
+def _grant_advice(twin_id: str, policy: TwinPolicy, path: str, reader: Subject) -> str:
+    permissions = Permission.READ
+    for rule in policy.rules:  # a grant replaces the earlier one
+        if (rule.path, rule.subject, rule.effect) == (path, reader, Effect.GRANT):
+            permissions |= rule.permissions
+    words = [name.lower() for name, each in Permission.__members__.items() if each in permissions]
+    grant = next_command(
+        Step.GRANT_ACCESS, twin=twin_id, subject=reader.text, permission=words, path=path
+    )
+    exception = "" if reader.identity or reader.role else ", except its admins and auditors"
+    return (
+        f"the policy of {twin_id} keeps {reader.text} from reading {content_name(path)}"
+        f"{exception}. To change that: {grant}"
+    )
+
+
+async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
+    """Returns warnings about the content that a member to be removed holds."""
+    if not isinstance(change, RemoveMember):
+        return []
+    alone: list[str] = []
+    shared: list[str] = []
+    unchecked = []
+    try:
+        async with asyncio.timeout(_SEARCH_SECONDS), aclosing(ledger.twins.list()) as twins:
+            state = await ledger.consortium(allow_uncertified=True)
+            members = {each.name for each in state.consortium.members}
+            async for twin in twins:
+                for content in twin.contents:
+                    holders = {each.member for each in content.holders if each.since} & members
+                    if change.member in holders:
+                        name = f"{content_name(content.path)} of {twin.id}"
+                        (shared if len(holders) > 1 else alone).append(name)
+    except (LedgerError, TimeoutError):
+        unchecked.append(f"not every twin was checked for content that {change.member} holds.")
+    return [*_held_warnings(change.member, alone, shared), *unchecked]
+
+
+def _held_warnings(member: str, alone: list[str], shared: list[str]) -> Iterator[str]:
+    if alone:
+        yield (
+            f"{member} is the only holder of {_listed(alone)}. That is lost to the consortium "
+            f"unless {member} shares it first (docs/privacy.md)."
+        )
+    if shared:
+        yield (
+            f"{member} holds {_listed(shared)}. Once it is removed, no request to destroy that "
+            "reaches its node, so unshare it first (docs/privacy.md)."
+        )
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
+    return ", ".join(names[:_NAMED_MAX]) + more
