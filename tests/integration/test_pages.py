@@ -35,6 +35,7 @@ GUIDES = [
         "demos.md",
         "graphs.md",
         "models.md",
+        "privacy.md",
         "proofs.md",
         "rest.md",
         "rules.md",
