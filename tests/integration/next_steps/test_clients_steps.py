@@ -9,6 +9,7 @@ import pytest
 
 from tests.user import User, commands_in, until
 from twinledger.client import Ledger, Operation, OutcomeUnknown, Proof
+from twinledger.client.content.contents import Contents
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -183,3 +184,38 @@ def test_another_members_rule_that_creates_twins_is_accepted_once_it_is_offered(
     output = user.follow(Step.ACCEPT_RULE, output, member="utility")
     assert "utility has accepted maintenance/order@2" in output
     assert "to   utility" in user.type("rule", "show", "maintenance/order", "--devnet", devnet)
+
+
+def test_a_private_value_is_shared_unshared_and_erased_as_advised(user: User, devnet: Path):
+    at = ("--devnet", devnet)
+    user.type("twin", "create", "offer-1", *at)
+    user.type("twin", "set", "offer-1", "price=4200", "--for", "member:utility", *at)
+    other = ("twin", "set", "offer-1", "price=1", "--for", "member:maintenance")
+    refusal = user.fail("READERS_DIFFER", *other, *at)
+    chosen = {"content_name": "price", "subject": "member:maintenance"}
+    output = user.follow(Step.SHARE_CONTENT, refusal, **chosen)
+    assert "holds it" in user.follow(Step.AWAIT_CONTENT, output)
+    assert "4200" in user.type("twin", "get", "offer-1", *at, "--as", "maintenance/admin")
+    user.follow(Step.GRANT_ACCESS, output)
+    output = user.follow(Step.UNSHARE_CONTENT, refusal, **chosen)
+    assert "cannot be taken back" in output
+    assert "destroyed" in user.follow(Step.AWAIT_CONTENT, output)
+    output = user.fail("PROPERTY_IS_PRIVATE", "twin", "set", "offer-1", "--delete", "price", *at)
+    assert "Erased price." in user.follow(Step.ERASE_CONTENT, output, answer="y\n")
+    assert "(erased)" in user.type("twin", "get", "offer-1", *at)
+
+
+def test_a_file_that_cannot_be_fetched_is_looked_up(
+    user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
+):
+    async def unavailable(*_: object, **__: object) -> None:
+        raise LedgerError(Code.CONTENT_UNAVAILABLE)
+
+    Path("a manual").write_text("grease")
+    user.type("twin", "attach", "pump-7", "a manual", "--name", "manual", "--devnet", devnet)
+    fetch = ("twin", "fetch", "pump-7", "--devnet", devnet)
+    output = user.fail("CONTENT_NOT_FOUND", *fetch, "manuel")
+    assert "6 bytes" in user.follow(Step.LIST_FILES, output)
+    monkeypatch.setattr(Contents, "fetch", unavailable)
+    output = user.fail("CONTENT_UNAVAILABLE", *fetch, "manual")
+    assert "file/manual" in user.follow(Step.CONTENT_STATUS, output)

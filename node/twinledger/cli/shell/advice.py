@@ -64,6 +64,7 @@ def _own_values() -> dict[str, object]:
         "node_toml": own.get("--config") or _devnet_config(devnet, node),
         "identity": meta.get(_IDENTITY),
         "twin": own.get("twin_id"),
+        "content_name": own.get("name"),
         "transaction_id": own.get("transaction_id"),
     }
 

@@ -12,6 +12,7 @@ from twinledger.ledger.catalogue.entry import (
     STATE,
     Entry,
 )
+from twinledger.ledger.catalogue.steps import Step
 
 CONTENT: dict[Code, Entry] = {
     Code.BAD_CONTENT: Entry(
@@ -43,7 +44,8 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.READERS_DIFFER: Entry(
         "The private value or file has other readers than those that you named",
-        "Name no readers to keep the present ones, or change them first by sharing or unsharing.",
+        "Name no readers to keep the present ones, or change them first with"
+        f" {Step.SHARE_CONTENT} or {Step.UNSHARE_CONTENT}.",
         STATE,
     ),
     Code.BAD_READERS: Entry(
@@ -85,7 +87,7 @@ HOLDERS: dict[Code, Entry] = {
     ),
     Code.CONTENT_UNAVAILABLE: Entry(
         "No holder can deliver the private value or file now",
-        "Try again later. The status of the content says which members have it.",
+        f"Try again later; {Step.CONTENT_STATUS} says which members have it.",
         DOWN,
         waiting_helps=True,
     ),
