@@ -15,6 +15,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
 Run = Callable[..., Result]
+FOR_MAINTENANCE = ("--for", "member:maintenance")
 
 
 @pytest.fixture(scope="module")
@@ -188,3 +189,79 @@ def test_a_fresh_profile_names_a_key_only_for_its_owner(
     json_of(run, "consortium", "profile", own, "--profile", own)
     json_of(run, "consortium", "profile", passed_on, "--profile", own)
     assert [Profile.load(file).key for file in (given, own, passed_on)] == [None, key, None]
+
+
+def row_of(output: str, name: str) -> str:
+    (row,) = [" ".join(line.split()) for line in output.splitlines() if line.startswith(f"{name} ")]
+    return row
+
+
+def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devnet: Path) -> None:
+    json_of(run, "twin", "create", "offer-1")
+    first = json_of(run, "twin", "set", "offer-1", "terms/price=secret-1", *FOR_MAINTENANCE)
+    assert "keeps member:maintenance from reading terms/price" in first["warnings"][0]
+    json_of(
+        run, "twin", "set", "offer-1", "terms/price=secret-2", "note=plain", "--expected-version", 2
+    )
+    json_of(run, "twin", "set", "offer-1", "terms/price=secret-3", "--dry-run")
+    for mistake in (
+        ("set", "offer-1", 'terms={"price": "secret-4"}'),
+        ("set", "offer-1", "terms/price/net=secret-5"),
+        ("set", "offer-1", "--increment", "terms/price=424242"),
+        ("migrate", "offer-1", "dtmi:utility:Offer;1", "terms/price=secret-6"),
+    ):
+        assert code(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "BAD_CONTENT"}
+    last = json_of(run, "twin", "set", "offer-1", "note=last")
+    heights = range(first["height"], last["height"] + 1)
+    blocks = "".join(run("block", "get", height, "--json").stdout for height in heights)
+    assert ("plain" in blocks, "secret" in blocks, "424242" in blocks) == (True, False, False)
+
+    reader, other = (("offer-1", "--as", f"{each}/admin") for each in ("maintenance", "sensors"))
+    assert '"secret-2" utility/admin' in row_of(run("twin", "get", *reader).stdout, "terms/price")
+    assert '="secret-1" (private)' in run("twin", "history", *reader).stdout
+    assert "(private) utility/admin" in row_of(run("twin", "get", *other).stdout, "terms/price")
+    assert "secret" not in run("twin", "history", *other, "--json").output
+
+
+def test_a_file_is_fetched_by_its_readers_and_replaces_nothing(run: Run, tmp_path: Path) -> None:
+    source, folder = tmp_path / "plan.txt", tmp_path / "out"
+    folder.mkdir()
+    json_of(run, "twin", "create", "site-1")
+    for text in ("first", "second"):
+        source.write_text(text)
+        json_of(run, "twin", "attach", "site-1", source, *FOR_MAINTENANCE)
+    fetch = ("twin", "fetch", "site-1", "plan.txt", "--out", folder, "--as")
+    assert code(run, *fetch, "sensors/admin") == "NOT_A_READER"
+    assert not any(folder.iterdir())
+    json_of(run, *fetch, "maintenance/admin")
+    assert run(*fetch, "maintenance/admin", "--version", 2).exit_code == 2
+    assert (folder / "plan.txt").read_text() == "second"
+    json_of(run, *fetch, "maintenance/admin", "--version", 2, "--force")
+    assert (folder / "plan.txt").read_text() == "first"
+    listing = run("twin", "files", "site-1", "--as", "sensors/admin").stdout
+    assert row_of(listing, "plan.txt").startswith("plan.txt (private) - utility/admin")
+
+
+def test_an_erasure_needs_a_yes_and_names_the_public_values_that_stay(run: Run) -> None:
+    json_of(run, "twin", "create", "patient-3", "vitals/ward=7")
+    json_of(run, "twin", "set", "patient-3", "vitals/pulse=72", "vitalsign=1", *FOR_MAINTENANCE)
+    erase = ("twin", "erase", "patient-3", "vitals")
+    assert run(*erase, text="n\n").exit_code == 1
+    assert "--yes" in run(*erase).stderr
+    assert "cannot be erased" in run("twin", "erase", "patient-3", "vitals/ward", "--yes").stderr
+    assert "These stay: vitals/ward." in json_of(run, *erase, text="y\n")["warnings"][0]
+    assert json_of(run, "twin", "get", "patient-3")["reported"] == {
+        "vitals/ward": 7,
+        "vitalsign": 1,
+    }
+    (status,) = json_of(run, "content", "status", "patient-3", "vitals", "--wait")["contents"]
+    assert [each["state"] for each in status["holders"]] == ["destroyed", "destroyed"]
+
+
+def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:
+    sensors = ("--as", "sensors/admin")
+    json_of(run, "twin", "create", "probe-1", *sensors)
+    json_of(run, "twin", "set", "probe-1", "recipe=1", "--for", "member:sensors", *sensors)
+    warnings = run("consortium", "plan", "remove", "sensors").stderr
+    assert "sensors is the only holder of recipe of probe-1" in warnings
+    assert "probe-1" not in run("consortium", "plan", "remove", "maintenance").stderr

@@ -90,7 +90,7 @@ def attach(
         warnings = await policy_warnings(ledger, twin_id, [put.put_content.path], readers)
         print_result(result, warnings, as_json=as_json, notes=reader_lines([put]))
 
-    connection.run_up_to_date(work)
+    connection.run(work)
 
 
 def _public_name(source: Path, name: str | None) -> str:
@@ -112,10 +112,9 @@ def files(twin_id: str, as_json: bool, connection: Connection) -> None:
     """Lists a twin's files. Only readers see their sizes and types."""
 
     async def work(ledger: Ledger) -> list[tuple[Content, OpenedContent]]:
-        contents = await ledger.content.find(twin_id, FILE)
-        present = [each for each in contents if each.readers and each.reference.is_file]
-        opened = await ledger.content.open(each.reference for each in present)
-        return list(zip(present, opened, strict=True))
+        opened = await ledger.content.files(twin_id)
+        contents = {each.path: each for each in await ledger.content.find(twin_id)}
+        return [(contents[each.path], each) for each in opened if each.path in contents]
 
     pairs = connection.run(work)
     if as_json:

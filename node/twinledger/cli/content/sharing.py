@@ -22,6 +22,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.twins.writing import print_result
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
+from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
 
 _NOT_TAKEN_BACK: Final = (
@@ -73,12 +74,12 @@ def share(
 
     async def work(ledger: Ledger) -> None:
         result = await ledger.content.share(twin_id, name, readers, **sending)
-        paths = [each.path for each in await ledger.content.find(twin_id, name) if each.readers]
+        paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
         notes = [] if sending["dry_run"] else [f"To see it arrive: {_await_step(name)}"]
         print_result(result, warnings, as_json=as_json, notes=notes)
 
-    connection.run_up_to_date(work)
+    connection.run(work)
 
 
 @click.command(
@@ -101,7 +102,7 @@ def unshare(
     A member that is no reader any more is asked to destroy its copies. What was read cannot be
     taken back.
     """
-    result = connection.run_up_to_date(
+    result = connection.run(
         lambda ledger: ledger.content.unshare(twin_id, name, readers, **sending)
     )
     notes = [] if sending["dry_run"] else [f"To see who has confirmed: {_await_step(name)}"]
@@ -137,16 +138,17 @@ def erase(
         raise click.UsageError("say what to erase: either a NAME or --all")
 
     async def look(ledger: Ledger) -> tuple[list[Content], list[str]]:
+        await ledger.linearize()
         contents = await ledger.content.find(twin_id, name)
         return contents, _unerasable_warnings(await ledger.twins.get(twin_id), name)
 
-    contents, warnings = connection.run_up_to_date(look)
+    contents, warnings = connection.run(look)
     if warnings and not contents:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {warnings[0]}")
-    present = [each for each in contents if each.readers]
+    present = [each for each in contents if not each.erased]
     if present and not (yes or sending["dry_run"]):
         _confirm(twin_id, present)
-    result = connection.run_up_to_date(
+    result = connection.run(
         lambda ledger: ledger.content.erase(twin_id, name, everything=everything, **sending)
     )
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
@@ -163,7 +165,7 @@ def _unerasable_warnings(twin: Twin, name: str) -> list[str]:
     public = [
         content_name(f"{top}/{path}")
         for top, path in keys
-        if not name or any(f"{each}/".startswith(f"{name}/") for each in (path, f"{top}/{path}"))
+        if not name or is_within(path, name) or is_within(f"{top}/{path}", name)
     ]
     warnings = []
     if public:

@@ -78,7 +78,8 @@ def status(
         click.echo(f"{twin_id} has no private properties or files that this identity may see.")
     else:
         _print_statuses(statuses)
-    if wait and not settled:
+    # Waiting ends for a member that has left, but its silence is no confirmation.
+    if wait and (not settled or _owing(statuses)):
         raise click.exceptions.Exit(1)
 
 
@@ -96,9 +97,13 @@ def _print_statuses(statuses: Sequence[ContentStatus]) -> None:
             for holder in each.holders
         ],
     )
-    owing = {holder.member for each in statuses for holder in each.holders if holder.owes_deletion}
-    if owing:
-        click.echo(f"\nA deletion is not confirmed by: {', '.join(sorted(owing))}.")
+    if owing := _owing(statuses):
+        click.echo(f"\nA deletion is not confirmed by: {', '.join(owing)}.")
+
+
+def _owing(statuses: Sequence[ContentStatus]) -> list[str]:
+    holders = [holder for each in statuses for holder in each.holders]
+    return sorted({each.member for each in holders if each.owes_deletion})
 
 
 def _state_texts(holder: HolderStatus) -> Iterator[str]:

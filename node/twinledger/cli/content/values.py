@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.client import Code, LedgerError, Section
+from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
 
 _SECTIONS: Final = {
@@ -22,8 +23,8 @@ def private_arguments(
     """Returns those texts of an argument whose path is at, above or below a private path."""
 
     def overlaps(text: str) -> bool:
-        path = f"{_SECTIONS[name].value}/{text.partition('=')[0]}/"
-        return any(path.startswith(f"{each}/") or f"{each}/".startswith(path) for each in private)
+        path = f"{_SECTIONS[name].value}/{text.partition('=')[0]}"
+        return any(is_within(path, each) or is_within(each, path) for each in private)
 
     return tuple(filter(overlaps, typed.get(name, ())))
 

@@ -26,6 +26,7 @@ from twinledger.client import (
     Cursor,
     Direction,
     Ledger,
+    Origin,
     Section,
     Timestamp,
     Twin,
@@ -172,7 +173,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
             ],
         )
     print_requests(twin, full)
-    if count := sum(each.reference.is_file for each in twin.contents if each.readers):
+    if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
         noun = "file" if count == 1 else "files"
         click.echo(f"\nIt has {count} {noun}: {next_command(Step.LIST_FILES)}")
     print_warnings(problem_warnings(twin.opened))
@@ -180,7 +181,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
 
 def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
     """Prints public and private properties in one table; readers only if there is a private one."""
-    entries = [
+    entries: list[tuple[str, str, str, Origin, str]] = [
         (each.section.value, each.path, value_text(each.value, full=full) + unit, each.origin, "")
         for each in twin.properties
         for unit in [units.get(each.path, "")]
@@ -189,7 +190,7 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
     private = [each for each in twin.contents if not each.reference.is_file]
     for content in private:
         section, _, path = content.path.partition("/")
-        if content.erasure and not content.readers:
+        if content.erasure and content.erased:
             entries.append((section, path, "(erased)", content.erasure, ""))
         else:
             text = private_value_text(opened.get(content.path), full=full, unit=units.get(path, ""))

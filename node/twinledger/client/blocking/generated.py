@@ -764,6 +764,13 @@ class SyncContents:
         """
         return self._thread.run(self._async.find(twin_id, name, timeout_seconds=timeout_seconds))
 
+    def private_paths(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> list[str]:
+        """Returns the paths of the private properties that this identity can see just now.
+
+        See `Contents.private_paths`.
+        """
+        return self._thread.run(self._async.private_paths(twin_id, timeout_seconds=timeout_seconds))
+
     def share(
         self,
         twin_id: str,

@@ -17,6 +17,7 @@ from twinledger.client.content.private_paths import is_within
 from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
 from twinledger.client.content.status import Inquiry
 from twinledger.client.operations import Operation
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
 from twinledger.client.records.receipts import TransactionReceipt
@@ -33,6 +34,8 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
+_PROOF_SECONDS: Final = 3.0
+_UNPROVABLE: Final = (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED)
 
 
 @checked_methods
@@ -249,6 +252,29 @@ class Contents:
         To see what others have put just now, call `Ledger.linearize` first.
         """
         return _named(await self._twin(twin_id, timeout_seconds), name)
+
+    async def private_paths(
+        self, twin_id: str, *, timeout_seconds: Seconds | None = None
+    ) -> list[str]:
+        """Returns the paths of the private properties that this identity can see just now.
+
+        `twins.update` then refuses to send a public value to them. Writes must go on while nothing
+        can be certified, so in that case the answer is one node's word.
+        """
+        await self._session.linearize(timeout_seconds)
+        try:
+            try:
+                twin = await self._reads.complete_twin(twin_id, _PROOF_SECONDS)
+            except LedgerError as error:
+                if error.code not in _UNPROVABLE:
+                    raise
+                twin = await PlainReads(self._session).twin(twin_id, timeout_seconds)
+        except LedgerError as error:
+            if error.code is not Code.TWIN_NOT_FOUND:
+                raise
+            return []
+        self._opener.note(twin)
+        return [each.path for each in twin.contents if not is_file(each.path)]
 
     async def share(
         self,
