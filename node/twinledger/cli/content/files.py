@@ -42,9 +42,7 @@ twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
 """,
 )
 @_TWIN
-@click.argument(
-    "source", metavar="FILE", type=click.Path(exists=True, dir_okay=False, path_type=Path)
-)
+@click.argument("source", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--name", help="Its name in the twin, which every member sees. Default: its own.")
 @click.option("--type", "media_type", default="", help="Its media type. Default: by its suffix.")
 @holder_options
