@@ -109,7 +109,9 @@ class User:
         arguments = [str(word) for word in words]
         return self._runner.invoke(root, arguments, text, catch_exceptions=False)
 
-    def follow(self, step: Step, output: str, *, answer: str | None = None, **chosen: object) -> str:
+    def follow(
+        self, step: Step, output: str, *, answer: str | None = None, **chosen: object
+    ) -> str:
         """Runs a step as it is printed in an output, choosing values only for its placeholders."""
         return self.type(*printed(step, output, **chosen), text=answer)
 
