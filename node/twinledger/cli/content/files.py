@@ -20,11 +20,10 @@ from twinledger.cli.shell.connection import (
     authors_of,
     connection_options,
 )
-from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_table, print_warnings, time_text
-from twinledger.cli.twins.writing import print_result, submit_or_simulate
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step

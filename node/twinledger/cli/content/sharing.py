@@ -17,10 +17,9 @@ from twinledger.cli.shell.connection import (
     authors_of,
     connection_options,
 )
-from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
-from twinledger.cli.twins.writing import print_result
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step

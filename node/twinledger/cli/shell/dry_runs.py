@@ -1,4 +1,4 @@
-"""`--dry-run`: shows what a transaction would do, instead of submitting it."""
+"""Submits a transaction and prints what it did or, with `--dry-run`, what it would do."""
 
 from collections.abc import Sequence
 
@@ -7,7 +7,7 @@ import click
 from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import event_lines, print_differences
-from twinledger.client import Simulation
+from twinledger.client import Identity, Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 
@@ -20,6 +20,36 @@ def dry_run_option(command: Command) -> Command:
         help="Change nothing; ask a node what would change, or why it would be refused.",
     )
     return option(command)
+
+
+async def submit_or_simulate(
+    ledger: Ledger, changes: Sequence[Operation], authors: Sequence[Identity], *, dry_run: bool
+) -> TransactionReceipt | Simulation:
+    """Submits a transaction or, in a dry run, asks what it would do."""
+    if dry_run:
+        return await ledger.simulate(*changes, co_authors=[each.name for each in authors[1:]])
+    return await ledger.submit(*changes, authors=authors)
+
+
+def print_result(
+    result: TransactionReceipt | Simulation,
+    warnings: Sequence[str],
+    *,
+    as_json: bool,
+    notes: Sequence[str] = (),
+) -> None:
+    """Prints what a transaction did, or what it would do. `notes` follow a receipt for people."""
+    if isinstance(result, Simulation):
+        print_simulation(result, warnings, as_json=as_json)
+    elif as_json:
+        print_json(result.to_json() | warnings_json(warnings))
+    else:
+        for line in event_lines(result):
+            click.echo(line)
+        click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
+        for note in notes:
+            click.echo(note)
+        print_warnings(warnings)
 
 
 def print_simulation(simulation: Simulation, warnings: Sequence[str], *, as_json: bool) -> None:

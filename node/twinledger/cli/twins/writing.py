@@ -2,7 +2,7 @@
 
 import functools
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final
@@ -20,17 +20,15 @@ from twinledger.cli.shell.connection import (
     authors_of,
     connection_options,
 )
-from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import Command, expected_version_option, json_option
-from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
-from twinledger.cli.shell.rendering import event_lines, read_warnings
+from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
     DoesNotFit,
-    Identity,
     Ledger,
     Operation,
     Simulation,
@@ -93,15 +91,6 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     return submit
 
 
-async def submit_or_simulate(
-    ledger: Ledger, changes: Sequence[Operation], authors: Sequence[Identity], *, dry_run: bool
-) -> TransactionReceipt | Simulation:
-    """Submits a transaction or, in a dry run, asks what it would do."""
-    if dry_run:
-        return await ledger.simulate(*changes, co_authors=[each.name for each in authors[1:]])
-    return await ledger.submit(*changes, authors=authors)
-
-
 def value_argument(name: str, default: str | None = None) -> Callable[[Command], Command]:
     """Adds a last argument VALUE. Its command needs NEGATIVE_VALUES, or -4.5 would be an option."""
 
@@ -112,27 +101,6 @@ def value_argument(name: str, default: str | None = None) -> Callable[[Command],
         return text
 
     return click.argument(name, required=False, default=default, callback=check, metavar="[VALUE]")
-
-
-def print_result(
-    result: TransactionReceipt | Simulation,
-    warnings: Sequence[str],
-    *,
-    as_json: bool,
-    notes: Sequence[str] = (),
-) -> None:
-    """Prints what a transaction did, or what it would do. `notes` follow a receipt for people."""
-    if isinstance(result, Simulation):
-        print_simulation(result, warnings, as_json=as_json)
-    elif as_json:
-        print_json(result.to_json() | warnings_json(warnings))
-    else:
-        for line in event_lines(result):
-            click.echo(line)
-        click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
-        for note in notes:
-            click.echo(note)
-        print_warnings(warnings)
 
 
 async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list[str]:
