@@ -38,6 +38,7 @@ from twinledger.execution.results import Block, Execution, Parent
 from twinledger.execution.step import step
 from twinledger.execution.transaction import parse
 from twinledger.ledger.block import encode_body
+from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -389,6 +390,32 @@ def _commands(chain: Chain) -> Iterator[Attack]:
     )
 
 
+def _contents(chain: Chain) -> Iterator[Attack]:
+    """Yields the attacks on the deepest private properties, with the most readers and holders."""
+    own, *others = [f"identity:{admin_of(name).identity}" for name in _NAMES]
+    first, second, third = [others[n * (READERS_MAX - 1) :][: READERS_MAX - 1] for n in range(3)]
+    folder = "/".join(["n" * 64] * (DEFAULT_LIMITS.max_path_depth - 1))
+    path = f"reported/{folder}/p"
+
+    def put(number: int, readers: list[str], serial: int, at: str = path) -> Operation:
+        return op.put_content(_twin(number), at, bytes([serial]) * 32, [own, *readers])
+
+    def swap(number: int, old: list[str], new: list[str]) -> Operation:
+        return op.share_content(_twin(number), path, add=new, remove=old)
+
+    def beside(number: int) -> Operation:
+        return _update(number % _COMMANDED, op.set_property(f"{folder[:64]}/{number}/a/b/c/d/e", 1))
+
+    for n in range(_COMMANDED):
+        shared = [put(n, first, 0), swap(n, first, second), swap(n, second, third)]
+        _append(chain, [_signed(chain, shared, [ADMIN], 0)])
+    yield Attack("put new content", lambda n: [put(n, first, 0, f"desired/{folder}/p")])
+    yield Attack("put content again", lambda n: [put(n, third, 1)])
+    yield Attack("update beside content", _many(beside, 20))
+    yield Attack("unshare content", lambda n: [swap(n, third[:1], [])])
+    yield Attack("erase content", lambda n: [op.erase_content(_twin(n), path)])
+
+
 def _twin_rules(chain: Chain) -> Iterator[Attack]:
     """Yields the attacks with the densest rule, and with a full list of the longest names."""
 
@@ -565,7 +592,7 @@ def main() -> None:
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
         attacks = (*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain))
-        for attack in joined(attacks, _commands(chain), _twin_rules(chain)):
+        for attack in joined(attacks, _contents(chain), _commands(chain), _twin_rules(chain)):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(

@@ -68,6 +68,9 @@ EVERY_KIND = [
     operations.answer_command("pump-7", "reboot", 2),
     operations.answer_command("pump-7", "motor/start", 3, [1]),
     operations.answer_command("pump-7", "motor/start", 3, error="jammed"),
+    operations.put_content("pump-7", "reported/price", bytes(32), ["member:maker"], observed_at=5),
+    operations.share_content("pump-7", "file/a.pdf", add=["member:maker"], remove=["member:a"]),
+    operations.erase_content("pump-7", "file/a.pdf", expected_version=3),
     operations.raise_event("pump-7", "overheated"),
     operations.raise_event("pump-7", "motor/stalled", {"rpm": 0.0}),
     operations.put_rule(

@@ -46,11 +46,14 @@ from twinledger.client.operations import (
     admit_identity,
     answer_command,
     disable_rule,
+    erase_content,
+    put_content,
     raise_event,
     register_model,
     replace_node,
     rotate_key,
     send_command,
+    share_content,
     update_node,
 )
 from twinledger.consensus import Configuration, NodeId
@@ -513,8 +516,18 @@ class Hostile:
                 lambda: answer_command(twin_id, path, self._random.randrange(9), number),
                 lambda: raise_event(twin_id, path, number),
                 lambda: transfer(twin_id, self._member()),
+                lambda: self._content(twin_id, path),
             )
         )()
+
+    def _content(self, twin_id: str, name: str) -> Operation:
+        path = f"{self._one_of(('reported', 'file'))}/{name}"
+        readers = [f"member:{self._about}", f"identity:{self._identity()}"]
+        put = put_content(
+            twin_id, path, self._random.randbytes(32), readers[: self._one_of((1, 2))]
+        )
+        share = share_content(twin_id, path, add=[f"member:{self._member()}"])
+        return self._one_of((put, put, share, erase_content(twin_id, path)))
 
     def _rule(self, chain: Chain) -> Operation:
         """Adds, accepts or disables a rule; mostly the one that `_about` has, once it has one."""

@@ -146,7 +146,7 @@ def subtree_root(leaves: dict[bytes, bytes], depth: int = 0) -> bytes:
     return domain("state-node", b"".join(subtree_root(half, depth + 1) for half in halves))
 
 
-TWINS_OWN: Final = ("property/", "command/", "relationship/", "telemetry/")
+TWINS_OWN: Final = ("property/", "command/", "relationship/", "telemetry/", "content/")
 
 
 def state_root(state: State) -> bytes:
@@ -372,6 +372,9 @@ WORK: Final = {
     "send_command": 700,
     "answer_command": 700,
     "raise_event": 120,
+    "put_content": 1000,
+    "share_content": 1000,
+    "erase_content": 1000,
     "register_model": 3000,
     "admit_identity": 40,
     "add_rule": 400,
@@ -446,6 +449,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
         work += n * (20 + 10 * len(m.name.split("/")))
         work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
     work += event_work(m, n) if kind == "raise_event" else 0
+    work += content_work(m, n) if kind.endswith("_content") else 0
     need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
     work += WORK[kind] + 10 * n
     work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
@@ -559,6 +563,25 @@ def event_work(m: Any, authors: int) -> int:
     return size + authors * (30 + 10 * len(m.name.split("/")))
 
 
+def lists_of_readers(m: Any) -> list[list[str]]:
+    return [list(getattr(m, name, ())) for name in ("readers", "add", "remove")]
+
+
+def content_work(m: Any, authors: int) -> int:
+    return 20 * sum(map(len, lists_of_readers(m))) + authors * (40 + 20 * len(m.path.split("/")))
+
+
+def is_content(m: Any, depth: int = 16) -> bool:
+    return matches(f"(reported|desired|file)(/{SEGMENT}){{1,{depth}}}", m.path) and all(
+        len(each) <= 32 and each == sorted(set(each)) and all(matches(PARTY, one) for one in each)
+        for each in lists_of_readers(m)
+    )
+
+
+def members_of(readers: Iterable[str]) -> set[str]:
+    return {re.split("[:/]", reader)[1] for reader in readers}
+
+
 def is_command(m: Any, field: str, limits: dict[str, int], depth: int) -> bool:
     return (
         matches(f"{SEGMENT}(/{SEGMENT}){{0,{depth - 1}}}", m.name)
@@ -586,7 +609,7 @@ def is_batch(m: Any, limits: dict[str, int]) -> bool:
 
 
 def is_policy_path(path: str, depth: int = 16) -> bool:
-    of_property = f"(reported|desired|telemetry|command|event)(/{SEGMENT}){{0,{depth}}}"
+    of_property = f"(reported|desired|telemetry|command|event|file)(/{SEGMENT}){{0,{depth}}}"
     return matches(f"|{of_property}|relationship(/{RELATIONSHIP}(/{TWIN})?)?", path)
 
 
@@ -670,6 +693,11 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     "unrelate": lambda m, _: matches(RELATIONSHIP, m.name),
     "send_command": lambda m, limits: is_command(m, "value", limits, limits["max_path_depth"]),
     "raise_event": lambda m, limits: is_command(m, "value", limits, limits["max_path_depth"]),
+    "put_content": lambda m, limits: (
+        is_content(m, limits["max_path_depth"]) and len(m.commitment) == 32 and m.readers
+    ),
+    "share_content": lambda m, _: is_content(m) and (m.add or m.remove),
+    "erase_content": lambda m, _: is_content(m),
     "answer_command": lambda m, limits: (
         is_command(m, "result", limits, 16)
         and (not m.HasField("error") or (m.error and len(encode(m.error)) <= 8192))
@@ -1492,12 +1520,9 @@ class Transaction:
                 record["properties"] -= 1
                 continue
             value = value_of(getattr(change, how))
-            rules, sign_offs = self.policy(m.twin_id)
-            guards = [*(each for each in rules if each.endswith(" REVOKE")), *sign_offs]
-            need(type(value) is not dict or not any(g.startswith(f"{name}/") for g in guards))
+            need(type(value) is not dict or not self.is_guarded_below(m.twin_id, name))
             if old is None:
-                need(not any(key[:at] in self.state for at in range(len(key)) if key[at] == "/"))
-                need(not any(other.startswith(f"{key}/") for other in self.state))
+                need(not self.meets(key) and not self.meets(f"content/{m.twin_id}/{name}"))
                 record["properties"] += 1
             if how == "increment":
                 value = sum_of(old["value"] if old else type(value)(), value)
@@ -1507,6 +1532,16 @@ class Transaction:
                 value = as_double_if_equal(value)
             self.put(key, {"value": value} | self.origin(m, name))
         need(record["properties"] <= max(before, self.limits["max_properties"]))
+
+    def is_guarded_below(self, twin_id: str, path: str) -> bool:
+        rules, sign_offs = self.policy(twin_id)
+        guards = [*(each for each in rules if each.endswith(" REVOKE")), *sign_offs]
+        return any(guard.startswith(f"{path}/") for guard in guards)
+
+    def meets(self, key: str) -> bool:
+        """Whether the state has a record at, above or below a key."""
+        above = [key[:at] for at in range(len(key)) if key[at] == "/"]
+        return any(each in self.state for each in (key, *above)) or bool(self.below(f"{key}/"))
 
     def relate(self, m: Any) -> Event:
         record, target = self.twin(m, m.source_id), get(self.state, f"twin/{m.target_id}")
@@ -1654,6 +1689,82 @@ class Transaction:
         self.need_right(WRITE, m.twin_id, record, f"event/{m.name}")
         return self.update(m.twin_id, record, "EVENT_RAISED")
 
+    # "Private properties and files"
+
+    def put_content(self, m: Any) -> Event:
+        record, first = self.twin(m, m.twin_id), self.authors[0]
+        self.need_right(WRITE, m.twin_id, record, m.path)
+        key, (top, rest) = f"content/{m.twin_id}/{m.path}", m.path.split("/", 1)
+        if top != "file":
+            need(not self.is_guarded_below(m.twin_id, m.path))
+            if table := table_of(self.state, record["model"]):
+                property_type(table, top, rest)
+        if (content := get(self.state, key)) is None:
+            need(not self.meets(key) and not self.meets(f"property/{m.twin_id}/{m.path}"))
+            need(len(self.below(f"content/{m.twin_id}/")) < 1024)
+            content = {"erased_through": 0, "erasure": None, "holders": [], "readers": []}
+        need(m.erased_through == content["erased_through"] and first.subjects & set(m.readers))
+        if not content["readers"]:
+            self.need_nameable(m.readers)
+            content |= {"readers": list(m.readers), "provider": first.member}
+        need(content["readers"] == list(m.readers))
+        version, number = (
+            f"content-version/{m.twin_id}/{m.path}/#{m.commitment.hex()}",
+            record["version"] + 1,
+        )
+        need(version not in self.state)
+        salt = self.chained_salt(version)
+        self.put(version, {"author": first.identity, "number": number, "salt": salt})
+        content |= {"commitment": m.commitment, "number": number} | self.origin(m, "")
+        return self.write_content(m, record, content, "CONTENT_PUT")
+
+    def share_content(self, m: Any) -> Event:
+        record, content = self.controlled(m)
+        old = set(content["readers"])
+        new = old.symmetric_difference([*m.add, *m.remove])
+        need(self.authors[0].subjects & old and old >= set(m.remove) and old.isdisjoint(m.add))
+        self.need_nameable(m.add)
+        staying = members_of(old) & members_of(new)
+        need(len(new) <= 32 and any(f"dead-member/{name}" not in self.state for name in staying))
+        return self.write_content(m, record, content | {"readers": sorted(new)}, "CONTENT_SHARED")
+
+    def erase_content(self, m: Any) -> Event:
+        record, content = self.controlled(m)
+        content |= {"readers": [], "erased_through": record["version"] + 1}
+        content["erasure"] = self.origin(m, "")["origin"]
+        return self.write_content(m, record, content, "CONTENT_ERASED")
+
+    def controlled(self, m: Any) -> tuple[Map, Map]:
+        record = self.twin(m, m.twin_id, retired=True)
+        content = get(self.state, f"content/{m.twin_id}/{m.path}")
+        need(content and content["readers"])
+        keepers = [a for a in self.authors if a.member == content["provider"] and a.role in (1, 2)]
+        if not any(self.may(each, WRITE, m.twin_id, record, m.path) for each in keepers):
+            self.need_right(ADMINISTER, m.twin_id, record, m.path)
+        self.need_sign_offs(WRITE, m.twin_id, m.path)
+        return record, content
+
+    def need_nameable(self, readers: Sequence[str]) -> None:
+        for name in members_of(readers):
+            need(name in self.agreed["members"] and f"dead-member/{name}" not in self.state)
+        for reader in readers:
+            if reader.startswith("identity:"):
+                identity = get(self.state, reader.replace(":", "/"))
+                need(identity and not identity["revoked"])
+
+    def write_content(self, m: Any, record: Map, content: Map, event: str) -> Event:
+        members, key = members_of(content["readers"]), f"content/{m.twin_id}/{m.path}"
+        rows = {name: [name, 0, 0] for name in members} | {r[0]: r for r in content["holders"]}
+        for name, row in rows.items():
+            if name in members:
+                row[1] = row[1] or content["number"]
+            elif row[1]:
+                row[1:] = 0, record["version"] + 1
+        while len(rows) > 64:
+            del rows[min((asked, name) for name, since, asked in rows.values() if not since)[1]]
+        self.put(key, content | {"holders": sorted(rows.values()), "salt": self.chained_salt(key)})
+        return self.update(m.twin_id, record, event)
+
     # "Totals"
 
     def record(self, m: Any) -> Event:
@@ -1730,6 +1841,9 @@ class Transaction:
     def need_right(self, permission: int, twin_id: str, record: Map, at: str) -> None:
         """Refuses unless some author may do this there, and the sign-offs are there."""
         need(any(self.may(author, permission, twin_id, record, at) for author in self.authors))
+        self.need_sign_offs(permission, twin_id, at)
+
+    def need_sign_offs(self, permission: int, twin_id: str, at: str) -> None:
         for path, words in self.policy(twin_id)[1].items():
             if int(words[0]) & permission and holds_at(path, at):
                 self.need_signers(words)

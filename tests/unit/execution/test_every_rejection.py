@@ -49,7 +49,9 @@ from twinledger.client.operations import (
     answer_command,
     bring_node,
     disable_rule,
+    erase_content,
     propose,
+    put_content,
     register_model,
     replace_node,
     send_command,
@@ -82,6 +84,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer, assemble, sign
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.content.records import PATHS_MAX
 from twinledger.twins.operations.lifecycle import CreateTwin
 from twinledger.twins.operations.lifecycle import create as create_twin
 from twinledger.twins.operations.rules import ACCEPTED_MAX
@@ -104,7 +107,16 @@ def new_key(field: str, name: str) -> Operation:
     return update_node("utility-1", **given)
 
 
+def private(path: str, *readers: str, commitment: bytes = bytes(32)) -> Operation:
+    return put_content("pump", path, commitment, readers or ["member:utility"])
+
+
 OPERATIONS: dict[Code, Operation] = {
+    Code.BAD_CONTENT: private("file/a", commitment=b""),
+    Code.BAD_READERS: private("file/a", "member:utility", "member:ghost"),
+    Code.NOT_A_READER: private("file/a", "member:maker"),
+    Code.PROPERTY_IS_PUBLIC: private("reported/x"),
+    Code.CONTENT_NOT_FOUND: erase_content("pump", "file/a"),
     Code.TWIN_NOT_FOUND: retire("ghost"),
     Code.TWIN_EXISTS: create("pump"),
     Code.TWIN_RETIRED: retire("old"),
@@ -245,6 +257,20 @@ def after(chain: Chain, first: list[Operation], then: Operation) -> bytes:
     return chain.sign(then)
 
 
+def one_file_more(chain: Chain) -> bytes:
+    chain.state.tallies[b"content/pump"] = PATHS_MAX
+    return chain.sign(private("file/a"))
+
+
+def for_a_former_member(chain: Chain) -> bytes:
+    removed(chain)
+    return chain.sign(private("file/a", "member:utility", "member:plant"))
+
+
+def after_a_put(*operations: Operation) -> Callable[[Chain], bytes]:
+    return lambda chain: after(chain, [private("reported/y"), *operations[:-1]], operations[-1])
+
+
 def one_rule_more(chain: Chain) -> bytes:
     rules = [definition("require true", f"r{number}") for number in range(ACCEPTED_MAX + 1)]
     *first, last = [each for rule in rules for each in adopted(rule)]
@@ -291,6 +317,12 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.TOO_MANY_COMMANDS: lambda chain: chain.sign(commanding(chain, 8)),
     Code.COMMAND_ANSWERED: answering_again,
     Code.COMMAND_EXPIRED: answering_late,
+    Code.CONTENT_REPEATED: after_a_put(private("reported/y")),
+    Code.CONTENT_ERASED: after_a_put(erase_content("pump", "reported/y"), private("reported/y")),
+    Code.READERS_DIFFER: after_a_put(private("reported/y", "member:utility:admin")),
+    Code.PROPERTY_IS_PRIVATE: after_a_put(update("pump", set_("y", 1))),
+    Code.TOO_MUCH_CONTENT: one_file_more,
+    Code.READER_LEFT: for_a_former_member,
     Code.JOIN_INVALID: lambda chain: proposing(chain, AdmitMember(b"no join file")),
     Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, plan_of(chain, 1), approve=True)),
     Code.PLAN_CHANGED: lambda chain: chain.sign(vote(1, bytes(32), approve=True)),

@@ -27,7 +27,15 @@ from tests.unit.ledger.wire import (
     update,
 )
 from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
-from twinledger.client.operations import answer_command, disable_rule, register_model, send_command
+from twinledger.client.operations import (
+    answer_command,
+    disable_rule,
+    erase_content,
+    put_content,
+    register_model,
+    send_command,
+    share_content,
+)
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
@@ -113,6 +121,15 @@ def commanding(size: int) -> Iterator[Operation]:
             yield send_command(twin_id, "reboot", deadline=START_US + 1)
 
 
+def attaching(size: int) -> Iterator[Operation]:
+    """Ever more versions of one file, and ever more files that are shared and erased."""
+    for number in range(size // 4):
+        for path in ("file/same", f"file/a/{number}"):
+            yield put_content("pump", path, number.to_bytes(32, "big"), ["member:utility"])
+        yield share_content("pump", f"file/a/{number}", add=["member:maker"])
+        yield erase_content("pump", f"file/a/{number}")
+
+
 def modelling(size: int) -> Iterator[Operation]:
     """Models that extend one, each with a twin."""
     yield register_model(model("dtmi:utility:Base;1", prop("x", "double")))
@@ -150,6 +167,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "models": modelling,
     "identities": admitting,
     "commands": commanding,
+    "content": attaching,
     "versions of a rule": adopting,
     "firings": firing,
 }

@@ -40,6 +40,7 @@ from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
+    ContentTraffic,
     MigrationTraffic,
     ModelTraffic,
     TwinTraffic,
@@ -152,6 +153,14 @@ def run_migrations(chain: Chain, seed: int) -> Counter[str]:
     return counted
 
 
+def run_content(chain: Chain, seed: int) -> Counter[str]:
+    """Small blocks, since a put must name the readers as the block finds them."""
+    traffic, counted = ContentTraffic(seed), Counter[str]()
+    for _ in range(20):
+        counted += append(chain, traffic.block(chain, 4))
+    return counted
+
+
 def run_everything(chain: Chain, seed: int) -> Counter[str]:
     """Blocks of all operations and entries of all kinds, with a week between some of them."""
     hostile, some, counted = Hostile(seed), random.Random(seed), Counter[str]()
@@ -235,6 +244,7 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
         pytest.param(lambda: populated(Both(NARROW)), run_twins, id="twins in small blocks"),
         pytest.param(lambda: populated(Both()), run_models, id="models"),
         pytest.param(lambda: populated(Both(LIMITS)), run_migrations, id="migrations"),
+        pytest.param(lambda: populated(Both(LIMITS)), run_content, id="content"),
         pytest.param(partial(founded, Both), run_everything, id="everything"),
         pytest.param(partial(founded, Both), run_decisions, id="decisions"),
         pytest.param(partial(founded, Both), run_a_busy_day, id="a busy day"),

@@ -12,13 +12,21 @@ from tests.unit.execution.hostile import Hostile, ground, voting
 from tests.unit.ledger.wire import admit, batch, create, migrate, record, relate, set_, unrelate
 from tests.unit.twins.content import properties
 from tests.unit.twins.models import build
-from twinledger.client.operations import answer_command, register_model, send_command
+from twinledger.client.operations import (
+    answer_command,
+    erase_content,
+    put_content,
+    register_model,
+    send_command,
+    share_content,
+)
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
 from twinledger.twins.commands import load_list
+from twinledger.twins.content.records import Content, find_content
 from twinledger.twins.models import model_of
 from twinledger.twins.models.table import lines_of
 from twinledger.twins.reading import relationships, twins
@@ -487,6 +495,55 @@ class MigrationTraffic(TwinTraffic):
         return usual if self._random.random() < 0.6 else super()._change(how)
 
 
+class ContentTraffic(TwinTraffic):
+    """Makes transactions that put, share and erase content, among plain changes and policies."""
+
+    kinds = (
+        *["put_content", "share_content"] * 12,
+        *["erase_content", "update_twin", "put_access_rule"] * 4,
+        *("put_sign_off", "transfer_twin", "revoke_identity"),
+    )
+
+    def put_content(self, chain: Chain) -> Fields:
+        fields, content = self._of_content(chain)
+        readers = content.readers if content and content.readers else self._readers(1, 3, 5)
+        return fields | {
+            "commitment": self._mostly(self._random.randbytes(32), (bytes(32), bytes(32), b"x")),
+            "readers": self._mostly(readers, ((), ("member:maker",), readers[::-1])),
+            "erased_through": self._mostly(
+                content.erased_through if content else 0, (0, 2**64 - 1)
+            ),
+        }
+
+    def share_content(self, chain: Chain) -> Fields:
+        fields, content = self._of_content(chain)
+        present = content.readers if content else ()
+        remove = [each for each in present if self._random.random() < 0.3]
+        return fields | {
+            "add": self._readers(0, 1),
+            "remove": self._mostly(remove, (["member:x"],)),
+        }
+
+    def erase_content(self, chain: Chain) -> Fields:
+        return self._of_content(chain)[0]
+
+    def _of_content(self, chain: Chain) -> tuple[Fields, Content | None]:
+        usual = self._one_of(("reported/a", "reported/a/b", "desired/d", "file/a", "file/a"))
+        path = self._mostly(usual, ("file", "file/a/b", "file/b/c/d/e", "telemetry/a", "file/é"))
+        fields = self._of_twin(chain) | {"path": path}
+        return fields, find_content(chain.state, fields["twin_id"], path)
+
+    def _readers(self, *counts: int) -> tuple[str, ...]:
+        usual = [f"member:{name}{role}" for name in MEMBERS for role in ("", "", ":admin")]
+        usual += ["identity:maker/op", "identity:utility/dev"]
+        odd = ("everyone", "member:nobody", "identity:maker/nobody", "maker")
+        readers = [self._mostly(self._one_of(usual), odd) for _ in range(self._one_of(counts))]
+        return tuple(sorted(set(readers)))
+
+    def _twin_id(self) -> str:
+        return self._mostly(self._one_of(("t0", "t1")), ("t4",))
+
+
 MIXED_LIMITS: Final = replace(LIMITS, max_value_depth=8)
 
 
@@ -518,3 +575,7 @@ def _life_of_a_twin(chain: Chain) -> Iterator[Operation]:
     listed: Fields = {"properties": ["reported/a/b"], "relationships": ["in/s"], "value_bytes": 9}
     yield migrate("s", VERSIONS[2].id, **listed)
     yield from (relate("s", "feeds", "s"), unrelate("s", "feeds", "s"))
+    for path in ("file/a/b", "file/a/c"):
+        yield put_content("s", path, bytes(32), ["member:utility"])
+        yield share_content("s", path, add=["member:maker"])
+    yield erase_content("s", "file/a/b")

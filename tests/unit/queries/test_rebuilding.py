@@ -12,6 +12,7 @@ from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, replace_
 from tests.unit.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
+    ContentTraffic,
     MigrationTraffic,
     ModelTraffic,
     TwinTraffic,
@@ -72,7 +73,12 @@ def comparable(twin: Rebuilt | None) -> object:
     return record, [(leaf.key, leaf.record) for leaf in twin.leaves]
 
 
-TRAFFIC = {TwinTraffic: (12, 25), ModelTraffic: (15, 10), MigrationTraffic: (25, 3)}
+TRAFFIC = {
+    TwinTraffic: (12, 25),
+    ModelTraffic: (15, 10),
+    MigrationTraffic: (25, 3),
+    ContentTraffic: (25, 5),
+}
 """The number of blocks, and of transactions in each."""
 
 

@@ -299,9 +299,15 @@ def _load_to_administer(
 ) -> Content:
     """Returns content that is not erased, after checking the right to share or erase it."""
     content = find_content(state, guard.twin.twin_id, path)
-    if content is None and guard.shows(path):
+    writers = [
+        author
+        for author in guard.authors
+        if guard.access.decide(author, Permission.WRITE, path).allowed
+    ]
+    if content is None and writers:  # a put would reveal it to them too
         raise LedgerError(Code.CONTENT_NOT_FOUND, guard.part(path))
-    if content is not None and _signed_by_provider(guard, content):
+    provider = None if content is None else content.provider
+    if any(author.member == provider and author.role in KEEPERS for author in writers):
         guard.require(Permission.WRITE, (path,), expected_version)
     else:
         guard.require(Permission.ADMINISTER, (path,), expected_version)
@@ -312,15 +318,6 @@ def _load_to_administer(
         code = Code.CONTENT_NOT_FOUND if content is None else Code.CONTENT_ERASED
         raise LedgerError(code, guard.part(path))
     return content
-
-
-def _signed_by_provider(guard: Guard, content: Content) -> bool:
-    return any(
-        author.member == content.provider
-        and author.role in KEEPERS
-        and guard.access.decide(author, Permission.WRITE, content.path).allowed
-        for author in guard.authors
-    )
 
 
 def _store(state: StateDraft, content: Content, version: int, context: Context) -> None:
