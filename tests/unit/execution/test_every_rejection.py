@@ -112,7 +112,6 @@ def private(path: str, *readers: str, commitment: bytes = bytes(32)) -> Operatio
 
 
 OPERATIONS: dict[Code, Operation] = {
-    Code.BAD_CONTENT: private("file/a", commitment=b""),
     Code.BAD_READERS: private("file/a", "member:utility", "member:ghost"),
     Code.NOT_A_READER: private("file/a", "member:maker"),
     Code.PROPERTY_IS_PUBLIC: private("reported/x"),

@@ -6,7 +6,7 @@ from itertools import count
 import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.execution.hostile import founded, ground, removing, voting
+from tests.unit.execution.hostile import founded, voting
 from tests.unit.execution.test_second_implementation import Both
 from tests.unit.ledger.wire import (
     admit,
@@ -43,7 +43,6 @@ from twinledger.twins.operations.registry import disclose
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import HELD, leaf_records, twin_leaves
 from twinledger.twins.visibility import Visibility
-from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
 
 PUMP, PRICE = TwinId("pump"), "reported/price"
@@ -163,12 +162,11 @@ def test_a_change_of_readers_never_leaves_the_bytes_without_a_holder():
 
 def test_a_reader_who_left_blocks_nothing_but_cannot_be_named_again():
     chain, admin = founded(Both), [signer("a/admin")]
-    assert chain.outcome(create(PUMP), put("member:a", "member:b"), by=admin) == "COMMITTED"
-    chain.submit(Operation(propose=Propose(ground=ground(chain), **removing("b"))), by=admin)
-    for voter in "cde":
-        chain.submit(voting(chain, 1, approve=True), by=[signer(f"{voter}/admin")])
-    assert chain.outcome(put("member:a", "member:b"), by=admin) == "COMMITTED"
-    assert chain.outcome(put("member:a", "member:b", path="file/f"), by=admin) == "READER_LEFT"
+    assert chain.outcome(put("member:a", "member:e"), by=admin) == "COMMITTED"
+    removal = voting(chain, 1, approve=True)
+    assert chain.outcome(removal, by=[signer("c/admin")]) == "COMMITTED"
+    assert chain.outcome(put("member:a", "member:e"), by=admin) == "COMMITTED"
+    assert chain.outcome(put("member:a", "member:e", path="file/f"), by=admin) == "READER_LEFT"
     leaving = share_content(PUMP, PRICE, remove=["member:a"])
     assert chain.outcome(leaving, by=admin) == "BAD_READERS"
 
