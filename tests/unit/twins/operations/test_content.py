@@ -254,7 +254,9 @@ def test_the_operations_have_words():
     )
     assert [describe(each, done=True) for each in operations] == [
         "set pump's private price (for maker/op and the company utility)",
-        ("shared pump's file a.pdf with the company maker and stopped sharing pump's file a.pdf"
-        " with the company utility"),
+        (
+            "shared pump's file a.pdf with the company maker and stopped sharing pump's file a.pdf"
+            " with the company utility"
+        ),
         "erased pump's private desired x",
     ]
