@@ -516,11 +516,11 @@ class Hostile:
                 lambda: answer_command(twin_id, path, self._random.randrange(9), number),
                 lambda: raise_event(twin_id, path, number),
                 lambda: transfer(twin_id, self._member()),
-                lambda: self._content(twin_id, path),
+                lambda: self._private(twin_id, path),
             )
         )()
 
-    def _content(self, twin_id: str, name: str) -> Operation:
+    def _private(self, twin_id: str, name: str) -> Operation:
         path = f"{self._one_of(('reported', 'file'))}/{name}"
         readers = [f"member:{self._about}", f"identity:{self._identity()}"]
         put = put_content(
