@@ -13,9 +13,11 @@ def credential(node_id: str) -> Credential:
     return Credential(certificates.self_signed(node_id, key), key)
 
 
-def channel(address: str, certificate: bytes, own: Credential | None = None) -> grpc.Channel:
+def channel(
+    address: str, certificate: bytes, own: Credential | None = None, *options: tuple[str, int]
+) -> grpc.Channel:
     """Returns a blocking channel that trusts only one certificate (DER)."""
     presented = (own.key, to_pem(own.certificate)) if own else (None, None)
     credentials = grpc.ssl_channel_credentials(to_pem(certificate), *presented)
     name = ("grpc.ssl_target_name_override", host_names(certificate)[0])
-    return grpc.secure_channel(address, credentials, options=(name,))
+    return grpc.secure_channel(address, credentials, options=(name, *options))

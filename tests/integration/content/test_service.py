@@ -10,7 +10,10 @@ from typing import Any, Self
 import grpc
 import pytest
 
+from tests.integration.calling import calling_as
 from tests.integration.single_node import SingleNode, code_of
+from tests.transport_keys import channel
+from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.content.header import CHUNK_BYTES, Header, commitment, in_chunks
@@ -35,6 +38,15 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
     with single:
         assert single.outcome(single.transaction(op.create_twin(PUMP))) == "COMMITTED"
         yield single
+
+
+@pytest.fixture
+def unhurried(node: SingleNode) -> Iterator[Any]:
+    """A stub that reads less than a chunk ahead, so that its streams wait for the test."""
+    options = ("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 64 << 10)
+    admin = Identity(node.admin.identity, node.admin.key)
+    with channel(node.client_address, node.held[node.node_id].certificate, None, *options) as bare:
+        yield ContentServiceStub(calling_as(admin, node.genesis.chain_id, node.node_id, bare))
 
 
 @dataclass(frozen=True)
@@ -82,10 +94,11 @@ class Version:
         erase = op.erase_content(PUMP, self.staged.reference.path)
         assert self.node.outcome(self.node.transaction(erase)) == "COMMITTED"
 
-    def read(self, first_chunk: int = 0) -> Iterator[bytes]:
+    def read(self, first_chunk: int = 0, stub: Any = None) -> Iterator[bytes]:
         reference = self.staged.reference.to_message()
         request = pb.ReadContentRequest(reference=reference, first_chunk=first_chunk)
-        return (part.header or part.chunk for part in self.stub.ReadContent(request, timeout=60))
+        parts = (stub or self.stub).ReadContent(request, timeout=60)
+        return (part.header or part.chunk for part in parts)
 
 
 def refusal(call: Callable[[], object]) -> str:
@@ -141,9 +154,9 @@ def test_each_private_value_has_its_own_answer_and_one_that_does_not_fit_is_mark
     assert (lacking.header, lacking.error.code) == (b"", "CONTENT_LOST")
 
 
-def test_an_erasure_ends_a_read_and_a_staging_that_are_under_way(node):
-    version = Version.of(node, "file/erased", bytes(24 * CHUNK_BYTES)).store()
-    reading = version.read()
+def test_an_erasure_ends_a_read_and_a_staging_that_are_under_way(node, unhurried):
+    version = Version.of(node, "file/erased", bytes(4 * CHUNK_BYTES)).store()
+    reading = version.read(stub=unhurried)
     assert next(reading) == version.header
     newer, requests = Version.of(node, "file/erased", b"newer"), queue.Queue[Any]()
     requests.put(newer.start())
