@@ -15,7 +15,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import contents
 
 READER, OTHER, BLIND = "c-reader", "c-other", "c-blind"
-READERS = [f"identity:utility/{name}" for name in (READER, BLIND)]
+READERS = [f"identity:utility/{name}" for name in (READER, BLIND, "admin")]
 MARKER = "marker-5be1c07d"
 LONG = MARKER.encode().ljust(CHUNK_BYTES + 7, b"x")
 
