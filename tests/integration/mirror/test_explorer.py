@@ -126,7 +126,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     assert page.locator("main img, main script, main b").count() == 1
     assert page.locator("main iframe").count() == 1
     assert not scrolls_sideways(page)
-    page.get_by_role("button", name="Older").click()
+    page.get_by_role("button", name="Older", exact=True).click()
     expect(card(page, "History")).to_contain_text("private code 1,111")
     expect(card(page, "History")).to_contain_text("private pin set (erased)")
     page.get_by_role("button", name="Verify: admin of utility stored safe-1's file door").click()
