@@ -36,9 +36,9 @@ from twinledger.consortium.recovery.judging import judge, judge_content
 from twinledger.consortium.recovery.opening import configuration_of
 from twinledger.consortium.recovery.statement import (
     LOG_LINE,
+    RecoveryStatement,
     SignedStatement,
     StatedHead,
-    Statement,
     build_statement,
 )
 from twinledger.consortium.storing import check_new_node, find_endorsement
@@ -102,7 +102,7 @@ class Survivor:
     def _origin(self) -> str:
         return origin_of(self.folder.chain_id, self.consortium.epoch)
 
-    def statement(self) -> Statement:
+    def statement(self) -> RecoveryStatement:
         """Returns the survivor's statement: the end of its log and its newest heads.
 
         Raises:
@@ -113,7 +113,7 @@ class Survivor:
         in_epoch = signed is not None and signed.size > 0 and signed.origin == self._origin
         certificate = self.certificate
         newest = None if certificate is None else head_of(certificate)
-        return Statement(
+        return RecoveryStatement(
             chain_id=self.folder.chain_id,
             epoch=self.consortium.epoch,
             member=self._member(),

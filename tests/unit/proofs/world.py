@@ -17,9 +17,9 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Mem
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
 from twinledger.consortium.recovery.opening import configuration_of
 from twinledger.consortium.recovery.statement import (
+    RecoveryStatement,
     SignedStatement,
     StatedHead,
-    Statement,
     build_statement,
 )
 from twinledger.consortium.rules import Rules
@@ -231,7 +231,7 @@ class World(Chain):
         survivor = self.consortium.member(MemberName("utility"))
         assert survivor is not None
         (of_survivor,) = survivor.nodes
-        content = Statement(
+        content = RecoveryStatement(
             chain_id,
             epoch - 1,
             survivor.name,

@@ -547,7 +547,7 @@ class SyncContents:
     def set(
         self,
         twin_id: str,
-        reported: Mapping[str, Value] | None = None,
+        set: Mapping[str, Value] | None = None,
         *,
         desired: Mapping[str, Value] | None = None,
         readers: Iterable[str] = (),
@@ -563,7 +563,7 @@ class SyncContents:
         return self._thread.run(
             self._async.set(
                 twin_id,
-                reported,
+                set,
                 desired=desired,
                 readers=readers,
                 copies=copies,
@@ -576,7 +576,7 @@ class SyncContents:
     def stage(
         self,
         twin_id: str,
-        reported: Mapping[str, Value] | None = None,
+        set: Mapping[str, Value] | None = None,
         *,
         desired: Mapping[str, Value] | None = None,
         readers: Iterable[str] = (),
@@ -593,7 +593,7 @@ class SyncContents:
         return self._thread.run(
             self._async.stage(
                 twin_id,
-                reported,
+                set,
                 desired=desired,
                 readers=readers,
                 copies=copies,

@@ -57,7 +57,7 @@ class Contents:
     async def set(
         self,
         twin_id: str,
-        reported: Mapping[str, Value] | None = None,
+        set: Mapping[str, Value] | None = None,  # noqa: A002 - as in `twins.update`
         *,
         desired: Mapping[str, Value] | None = None,
         readers: Iterable[str] = (),
@@ -70,7 +70,7 @@ class Contents:
 
         Args:
             twin_id: The twin.
-            reported: New values of reported properties, by path.
+            set: New values of reported properties, by path.
             desired: New values of desired properties, by path.
             readers: Subjects like ``member:maker``. The own member is added unless one matches this
                 identity. By default the present readers, or for a new path only the own member.
@@ -85,7 +85,7 @@ class Contents:
         """
         puts = await self.stage(
             twin_id,
-            reported,
+            set,
             desired=desired,
             readers=readers,
             copies=copies,
@@ -98,7 +98,7 @@ class Contents:
     async def stage(
         self,
         twin_id: str,
-        reported: Mapping[str, Value] | None = None,
+        set: Mapping[str, Value] | None = None,  # noqa: A002 - as in `twins.update`
         *,
         desired: Mapping[str, Value] | None = None,
         readers: Iterable[str] = (),
@@ -113,7 +113,7 @@ class Contents:
         Submit them within an hour, with this identity as the first author. With `dry_run` nothing
         is sent, and the operations are only good for `Ledger.simulate`.
         """
-        update = operations.update_twin(twin_id, set=reported, desired=desired).update_twin
+        update = operations.update_twin(twin_id, set=set, desired=desired).update_twin
         terms = Terms(readers, copies, expected_version, observed_at, timeout_seconds, dry_run)
         sources = value_sources(update.changes, self._session.limits)
         return await self._stager.stage(twin_id, sources, terms)

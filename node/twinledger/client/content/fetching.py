@@ -50,9 +50,9 @@ class Download:
         lies: dict[RemoteNode, LedgerError] = {}
         self._patience.note_progress()
         while True:
-            failures, start = list(lies.values()), index
+            failures, start, refusal = list(lies.values()), index, None
             for node in await self._holders.nodes(self._members, self._patience.seconds):
-                if node in lies:
+                if node in lies or (refusal and not self._holders.is_own(node)):
                     continue
                 try:
                     async with aclosing(self._from(node, index)) as chunks:
@@ -65,9 +65,11 @@ class Download:
                 else:
                     return
                 if self._holders.is_final(node, failures[-1]):
-                    raise failures[-1]
+                    refusal = failures[-1]
                 if failures[-1].code is Code.CONTENT_MISMATCH:
                     lies[node] = failures[-1]
+            if refusal is not None:
+                raise refusal
             if index == start and not await self._patience.pause(failures):
                 raise most_telling(self._reference, failures)
 

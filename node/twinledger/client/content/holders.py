@@ -73,7 +73,7 @@ class Holders:
         return failure
 
     def is_final(self, node: RemoteNode, failure: LedgerError) -> bool:
-        """Returns whether a refusal ends the search. Only the own member's node is believed."""
+        """Returns whether a refusal spares other members the question: only the own is believed."""
         return failure.code in _FINAL and self.is_own(node)
 
 

@@ -9,7 +9,7 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Final, TypeAlias
 
-from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import NotAccepted, from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
@@ -34,8 +34,8 @@ Wanted: TypeAlias = Mapping[Reference, frozenset[str]]
 
 _BATCH: Final = 256
 """The most references in one request."""
-_FILL_SECONDS: Final = 3.0
-"""How long a read of a twin waits for one holder, before it asks the next or goes without."""
+_FILL_SECONDS: Final = 4.0
+"""How long a read of a twin waits for one holder. A node fetches what it lacks for up to 3 s."""
 _MISMATCH_LENGTH_MAX: Final = 500
 
 
@@ -155,17 +155,22 @@ class Opener:
         members = frozenset[str]().union(*search.pending.values())
         for node in await self.holders.nodes(members, patience.remaining):
             is_own, member = self.holders.is_own(node), self.holders.member(node)
-            rest = [key for key, holders in search.pending.items() if is_own or member in holders]
-            deadline = Deadline(patience.remaining)
+            rest = [
+                key
+                for key, holders in search.pending.items()
+                if is_own or (member in holders and key not in search.refused)
+            ]
             while rest:
                 try:
-                    answers = await self._ask(node, rest, min(node_seconds, deadline.remaining))
+                    answers = await self._ask(node, rest, min(node_seconds, patience.remaining))
                 except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                     self._note(search, node, rest, error)
                     break
                 for reference, answer in zip(rest, answers, strict=False):
                     self._take(search, node, reference, answer)
                 rest = rest[len(answers) :]
+        for reference in search.refused.keys() & search.pending.keys():
+            search.end(OpenedContent(reference, error=search.refused[reference]))
 
     async def _ask(
         self, node: RemoteNode, references: Sequence[Reference], seconds: float
@@ -196,7 +201,7 @@ class Opener:
         failure = self.holders.failure(node, error)
         for reference in references:
             if self.holders.is_final(node, failure):
-                search.end(OpenedContent(reference, error=failure))
+                search.refused[reference] = failure
             else:
                 search.failures[reference].append(failure)
 
@@ -228,6 +233,7 @@ class _Search:
     def __init__(self, wanted: Wanted) -> None:
         self.pending = dict(wanted)
         self.failures: dict[Reference, list[LedgerError]] = {}
+        self.refused: dict[Reference, LedgerError] = {}
         self._ended: dict[Reference, OpenedContent] = {}
 
     def end(self, opened: OpenedContent) -> None:

@@ -313,16 +313,19 @@ class _Upload:
         )
         # A write fails if the node has ended the call; the next read then says why.
         with suppress(asyncio.InvalidStateError):
-            await asyncio.wait_for(call.write(StageContentRequest(start=start)), seconds)
+            async with asyncio.timeout(seconds):
+                await call.write(StageContentRequest(start=start))
         answer = await next_message(call, seconds)
         if answer is None:
             raise LedgerError(Code.ANSWER_UNPROVEN, "the node ended the staging without an answer")
         with suppress(asyncio.InvalidStateError):
             for index in range(answer.chunks, count):
                 request = StageContentRequest(chunk=await self._source.chunk(index))
-                await asyncio.wait_for(call.write(request), seconds)
+                async with asyncio.timeout(seconds):
+                    await call.write(request)
                 self._note(Phase.SENDING, index + 1)
-            await asyncio.wait_for(call.done_writing(), seconds)
+            async with asyncio.timeout(seconds):
+                await call.done_writing()
         # The node reports every few seconds, and gives up itself on holders that stand still.
         while (answer := await next_message(call, seconds)) is not None:
             if answer.chunks == count and answer.copied_chunks:

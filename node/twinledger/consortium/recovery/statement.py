@@ -47,7 +47,7 @@ class StatedHead:
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class RecoveryStatement:
     """A survivor's statement.
 
     Attributes:
@@ -103,7 +103,7 @@ class SignedStatement:
     """
 
     raw: bytes
-    statement: Statement
+    statement: RecoveryStatement
     file: SignedFile
 
     @classmethod
@@ -136,7 +136,7 @@ class SignedStatement:
                 raise _JSON.refusal(f"the signature of {line.name} does not verify") from None
 
 
-def build_statement(statement: Statement, signers: Mapping[str, MessageSigner]) -> bytes:
+def build_statement(statement: RecoveryStatement, signers: Mapping[str, MessageSigner]) -> bytes:
     """Returns a signed statement. ``signers`` is keyed by LOG_LINE or an admin's full name."""
     body = statement.encode()
     lines = (SignatureLine(name, key.sign(signed_bytes(body))) for name, key in signers.items())
@@ -150,7 +150,7 @@ def signed_bytes(body: bytes) -> bytes:
     return domains.SIGN_STATEMENT + body
 
 
-def _signers(member: Member | None, statement: Statement) -> dict[str, bytes]:
+def _signers(member: Member | None, statement: RecoveryStatement) -> dict[str, bytes]:
     nodes = member.nodes if member is not None else ()
     node = next((node for node in nodes if node.node_id == statement.node_id), None)
     if member is None or node is None:
@@ -163,11 +163,11 @@ def _head_content(head: StatedHead | None) -> dict[str, Any] | None:
     return None if head is None else {"size": head.size, "root": head.root.hex()}
 
 
-def _read(body: bytes) -> Statement:
+def _read(body: bytes) -> RecoveryStatement:
     content = _JSON.fields(_JSON.load(body), "the statement", _FIELDS)
     if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
         raise _JSON.refusal(f"this version reads format {FORMAT}")
-    return Statement(
+    return RecoveryStatement(
         chain_id=_JSON.hex_key(content["chain_id"], "chain_id"),
         epoch=_JSON.whole(content["epoch"], "epoch", 0, INT_MAX),
         member=MemberName(_JSON.name(content["member"], "member")),

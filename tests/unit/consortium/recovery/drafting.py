@@ -9,9 +9,9 @@ from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
 from twinledger.consortium.recovery.statement import (
+    RecoveryStatement,
     SignedStatement,
     StatedHead,
-    Statement,
     build_statement,
 )
 from twinledger.ledger.names import MemberName
@@ -35,7 +35,7 @@ def statement(
 ) -> SignedStatement:
     """What the node of a member says, signed by its log key."""
     own_id = NodeId(node_id or f"{name}-1")
-    content = Statement(
+    content = RecoveryStatement(
         chain_id, epoch, MemberName(name), own_id, committed, committed, signed, certified
     )
     return SignedStatement.parse(build_statement(content, {"log_key": signer(f"{own_id} log").key}))
