@@ -112,6 +112,14 @@ async def _traced(ledger: Ledger) -> list[Any]:
     return [*collected.twins, *collected.relationships]
 
 
+async def _holding(ledger: Ledger) -> Any:
+    """Returns what the holder stated. A node can withhold that, but the SDK then says so."""
+    ((holder,),) = [each.holders for each in await ledger.content.status("safe-1", "price")]
+    if holder.error is not None:
+        raise holder.error
+    return holder.member, holder.state, holder.statement and holder.statement.holds
+
+
 PROVEN: dict[str, Read] = {
     "LedgerService.Submit": submitted,
     "LedgerService.SubmitStream": submitted_many,
@@ -134,6 +142,9 @@ PROVEN: dict[str, Read] = {
     "TwinService.ExplainAccess": lambda ledger: _without_height(
         ledger.access.explain("pump-7", "reported/flow")
     ),
+    "ContentService.ReadHeaders": lambda ledger: ledger.content.get("safe-1", "price"),
+    "ContentService.ReadContent": lambda ledger: listed(ledger.content.stream("safe-1", "plan")),
+    "ContentService.GetContentStatus": _holding,
     "ConsortiumService.GetConsortium": lambda ledger: _without_height(ledger.consortium()),
     "ConsortiumService.ListProposals": lambda ledger: ledger.proposals(),
     "ConsortiumService.ListIdentities": lambda ledger: listed(ledger.identities.list()),
@@ -147,6 +158,7 @@ UNPROVEN: dict[str, str] = {
     "LedgerService.SubmitBatch": "the SDK does not use it: it sends over SubmitStream",
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
+    "ContentService.StageContent": "what the author's own node stored; statements confirm it later",
     "OperatorService.GetStatus": "how the node itself is, which only it knows",
     "OperatorService.TransferLeadership": "what the node itself did",
     "OperatorService.Drain": "what the node itself did",
@@ -203,6 +215,8 @@ async def fill(ledger: Ledger) -> None:
     rule = (Permission.READ,)
     await ledger.access.grant("pump-7", "everyone", rule, path="reported/flow")
     await ledger.rules.add('rule slow for model "Valve" require flow < 9', accept=True)
+    await ledger.twins.create("safe-1", set={"price": 4200}, readers=[])
+    await ledger.content.attach("safe-1", b"a drawing", name="plan")
     await ledger.submit(op.create_twin("last"), certified=True)
 
 

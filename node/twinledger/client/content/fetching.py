@@ -51,9 +51,10 @@ class Download:
         self._patience.note_progress()
         while True:
             failures, start, refusal = list(lies.values()), index, None
-            for node in await self._holders.nodes(self._members, self._patience.seconds):
-                if node in lies or (refusal and not self._holders.is_own(node)):
-                    continue
+            nodes = await self._holders.nodes(self._members, self._patience.seconds)
+            for node in [each for each in nodes if each not in lies]:
+                if refusal and not self._holders.is_own(node):
+                    break
                 try:
                     async with aclosing(self._from(node, index)) as chunks:
                         async for chunk in chunks:
@@ -68,10 +69,8 @@ class Download:
                     refusal = failures[-1]
                 if failures[-1].code is Code.CONTENT_MISMATCH:
                     lies[node] = failures[-1]
-            if refusal is not None:
-                raise refusal
-            if index == start and not await self._patience.pause(failures):
-                raise most_telling(self._reference, failures)
+            if refusal or (index == start and not await self._patience.pause(failures)):
+                raise refusal or most_telling(self._reference, failures)
 
     async def _from(self, node: RemoteNode, first: int) -> AsyncGenerator[bytes, None]:
         request = ReadContentRequest(

@@ -1,4 +1,3 @@
-# ruff: noqa: N802 - the methods are named as gRPC calls them
 """Which member's node the client asks about content, and what it makes of the answers."""
 
 from dataclasses import dataclass, field
