@@ -231,7 +231,7 @@ class _Search:
     """The versions of one call: those that are pending, with their failures, and the ended ones."""
 
     def __init__(self, wanted: Wanted) -> None:
-        self.pending = dict(wanted)
+        self.pending: dict[Reference, frozenset[str]] = dict(wanted)
         self.failures: dict[Reference, list[LedgerError]] = {}
         self.refused: dict[Reference, LedgerError] = {}
         self._ended: dict[Reference, OpenedContent] = {}
