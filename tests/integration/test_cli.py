@@ -210,7 +210,8 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
         ("set", "offer-1", "--increment", "terms/price=424242"),
         ("migrate", "offer-1", "dtmi:utility:Offer;1", "terms/price=secret-6"),
     ):
-        assert code(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "BAD_CONTENT"}
+        assert code(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "PATH_CONFLICT"}
+    assert run("twin", "set", "offer-1", "cost=secret-7", "--copies", 1).exit_code == 2
     last = json_of(run, "twin", "set", "offer-1", "note=last")
     heights = range(first["height"], last["height"] + 1)
     blocks = "".join(run("block", "get", height, "--json").stdout for height in heights)
@@ -218,6 +219,7 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
 
     reader, other = (("offer-1", "--as", f"{each}/admin") for each in ("maintenance", "sensors"))
     assert '"secret-2" utility/admin' in row_of(run("twin", "get", *reader).stdout, "terms/price")
+    assert '"secret-1" for member' in run("twin", "diff", *reader, first["height"]).stdout
     assert '="secret-1" (private)' in run("twin", "history", *reader).stdout
     assert "(private) utility/admin" in row_of(run("twin", "get", *other).stdout, "terms/price")
     assert "secret" not in run("twin", "history", *other, "--json").output
@@ -233,7 +235,7 @@ def test_a_file_is_fetched_by_its_readers_and_replaces_nothing(run: Run, tmp_pat
     fetch = ("twin", "fetch", "site-1", "plan.txt", "--out", folder, "--as")
     assert code(run, *fetch, "sensors/admin") == "NOT_A_READER"
     assert not any(folder.iterdir())
-    json_of(run, *fetch, "maintenance/admin")
+    assert "header" not in json_of(run, *fetch, "maintenance/admin")  # it holds the salt
     assert run(*fetch, "maintenance/admin", "--version", 2).exit_code == 2
     assert (folder / "plan.txt").read_text() == "second"
     json_of(run, *fetch, "maintenance/admin", "--version", 2, "--force")
@@ -258,6 +260,16 @@ def test_an_erasure_needs_a_yes_and_names_the_public_values_that_stay(run: Run) 
     assert [each["state"] for each in status["holders"]] == ["destroyed", "destroyed"]
 
 
+def test_an_ambiguous_name_shares_nothing(run: Run) -> None:
+    json_of(run, "twin", "create", "offer-2")
+    json_of(run, "twin", "set", "offer-2", "price=1", "--desired", "price=2", *FOR_MAINTENANCE)
+    assert code(run, "twin", "share", "offer-2", "price", "member:sensors") == "BAD_REQUEST"
+    json_of(run, "twin", "share", "offer-2", "reported/price", "member:sensors")
+    twin = json_of(run, "twin", "get", "offer-2", "--as", "sensors/admin")
+    assert (twin["reported"], twin["desired"]) == ({"price": 1}, {})
+    json_of(run, "twin", "erase", "offer-2", "--all", "--yes")
+
+
 def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:
     sensors = ("--as", "sensors/admin")
     json_of(run, "twin", "create", "probe-1", *sensors)
@@ -265,3 +277,18 @@ def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:
     warnings = run("consortium", "plan", "remove", "sensors").stderr
     assert "sensors is the only holder of recipe of probe-1" in warnings
     assert "probe-1" not in run("consortium", "plan", "remove", "maintenance").stderr
+
+
+def test_a_private_value_is_fitted_to_the_model_or_refused(run: Run, tmp_path: Path) -> None:
+    parts = [
+        {"@type": "Property", "name": name, "schema": schema}
+        for name, schema in (("serial", "string"), ("count", "integer"))
+    ]
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Box;1", "@type": "Interface"}
+    (tmp_path / "box.json").write_text(json.dumps({**model, "contents": parts}))
+    json_of(run, "model", "add", tmp_path / "box.json")
+    json_of(run, "twin", "create", "box-1", "--model", model["@id"])
+    own = ("--for", "member:utility")
+    assert code(run, "twin", "set", "box-1", "count=many", *own) == "MODEL_VIOLATION"
+    json_of(run, "twin", "set", "box-1", "serial=4711", *own)
+    assert json_of(run, "twin", "get", "box-1")["reported"] == {"serial": "4711"}

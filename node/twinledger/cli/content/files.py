@@ -146,7 +146,7 @@ twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
 @click.argument("name")
 @click.option(
     "--out",
-    type=click.Path(path_type=Path),
+    type=click.Path(),
     default=".",
     help="The file to write, or a folder for it. Default: this folder.",
 )
@@ -163,7 +163,7 @@ twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
 def fetch(
     twin_id: str,
     name: str,
-    out: Path,
+    out: str,
     number: int | None,
     force: bool,
     as_json: bool,
@@ -175,7 +175,8 @@ def fetch(
     """
     name = name.removeprefix(f"{FILE}/")
     # Never the name in the header: its author chose that, and nobody has seen it yet.
-    destination = out / name.rpartition("/")[2] if out.is_dir() else out
+    is_folder = out.endswith("/") or Path(out).is_dir()
+    destination = Path(out, name.rpartition("/")[2]) if is_folder else Path(out)
     if destination.exists() and not force:
         raise click.UsageError(f"{destination} exists; pass --force to replace it, or --out")
 
@@ -193,6 +194,6 @@ def fetch(
 
     opened = connection.run(work)
     if as_json:
-        print_json(record_to_json(opened, file=str(destination)))
+        print_json(opened.to_json() | {"file": str(destination)})
     else:
         click.echo(f"Wrote {destination} ({size_text(opened.size)}), checked against the ledger.")

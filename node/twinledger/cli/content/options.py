@@ -1,8 +1,23 @@
-"""The options of the commands that store content."""
+"""The options of the commands that name readers."""
 
 import click
 
 from twinledger.cli.shell.options import Command
+
+
+def _check_readers(
+    _ctx: click.Context, _parameter: click.Parameter, texts: tuple[str, ...]
+) -> tuple[str, ...]:
+    for text in texts:
+        if not text.startswith(("member:", "identity:", "everyone")):
+            kind = "identity" if "/" in text else "member"
+            raise click.BadParameter(f"{text!r} is not a reader; did you mean {kind}:{text}?")
+    return texts
+
+
+readers_argument = click.argument(
+    "readers", nargs=-1, required=True, callback=_check_readers, metavar="READER..."
+)
 
 
 def holder_options(command: Command) -> Command:
@@ -11,6 +26,7 @@ def holder_options(command: Command) -> Command:
         "--for",
         "readers",
         multiple=True,
+        callback=_check_readers,
         metavar="READER",
         help="Keep it private, for your member and this reader: member:NAME, member:NAME:ROLE or"
         " identity:MEMBER/NAME. Repeat it for more. Default: the readers that it has.",

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.content.options import readers_argument
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
@@ -30,7 +31,6 @@ _NOT_TAKEN_BACK: Final = (
 )
 _TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
-_READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
 def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
@@ -55,7 +55,7 @@ def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
 )
 @_TWIN
 @_NAME
-@_READERS
+@readers_argument
 @_changes_content
 def share(
     twin_id: str,
@@ -75,7 +75,8 @@ def share(
         result = await ledger.content.share(twin_id, name, readers, **sending)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
-        notes = [] if sending["dry_run"] else [f"To see it arrive: {_await_step(name)}"]
+        shared = f"Shared {', '.join(map(content_name, paths))}."
+        notes = [shared, f"To see it arrive: {_await_step(name)}"]
         print_result(result, warnings, as_json=as_json, notes=notes)
 
     connection.run(work)
@@ -86,7 +87,7 @@ def share(
 )
 @_TWIN
 @_NAME
-@_READERS
+@readers_argument
 @_changes_content
 def unshare(
     twin_id: str,
@@ -104,7 +105,7 @@ def unshare(
     result = connection.run(
         lambda ledger: ledger.content.unshare(twin_id, name, readers, **sending)
     )
-    notes = [] if sending["dry_run"] else [f"To see who has confirmed: {_await_step(name)}"]
+    notes = [f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, [_NOT_TAKEN_BACK], as_json=as_json, notes=notes)
 
 
@@ -152,7 +153,7 @@ def erase(
     )
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, warnings, as_json=as_json, notes=[] if sending["dry_run"] else notes)
+    print_result(result, warnings, as_json=as_json, notes=notes)
 
 
 def _unerasable_warnings(twin: Twin, name: str) -> list[str]:

@@ -18,7 +18,7 @@ _STATES: Final = {
     HolderState.FETCHING: "does not have all of it yet",
     HolderState.DESTROYED: "destroyed",
     HolderState.ASKED: "asked to destroy it, not confirmed",
-    HolderState.UNKNOWN: "should hold it, no answer",
+    HolderState.UNKNOWN: "should hold it",
     HolderState.LEFT: "left the consortium, may still have it",
 }
 
@@ -113,4 +113,4 @@ def _state_texts(holder: HolderStatus) -> Iterator[str]:
     if holder.statement and holder.statement.problem:
         yield f"reports {holder.statement.problem}"
     if holder.error and holder.state not in {HolderState.DESTROYED, HolderState.LEFT}:
-        yield f"cannot be asked now ({holder.error.code})"
+        yield f"no answer ({holder.error.code})"

@@ -72,7 +72,7 @@ def _grant_advice(twin_id: str, policy: TwinPolicy, path: str, reader: Subject) 
     exception = "" if reader.identity or reader.role else ", except its admins and auditors"
     return (
         f"the policy of {twin_id} keeps {reader.text} from reading {content_name(path)}"
-        f"{exception}. To change that: {grant}"
+        f"{exception}. Whoever administers it can grant that: {grant}"
     )
 
 

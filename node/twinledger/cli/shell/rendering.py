@@ -10,6 +10,7 @@ from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, print_table
 from twinledger.client import (
     Difference,
     DifferenceKind,
+    OpenedContent,
     Operation,
     PropertyValue,
     TransactionReceipt,
@@ -49,8 +50,22 @@ def value_text(value: PropertyValue, *, full: bool) -> str:
     return _json_text(json_form.value_to_json(value), full)
 
 
-def print_differences(differences: Sequence[Difference], *, full: bool) -> None:
-    """Prints a table of the differences between two states of a twin."""
+def print_differences(
+    differences: Sequence[Difference], *, full: bool, opened: Iterable[OpenedContent] = ()
+) -> None:
+    """Prints a table of the differences between two states of a twin, with its private values."""
+    values = {each.reference.commitment: each.value for each in opened if each.has_value}
+
+    def text(key: str, value: Any) -> str:
+        if not key.startswith("content/"):
+            return value_text(value, full=full)
+        if "commitment" not in value:
+            return "(erased)"
+        readers, commitment = ", ".join(value["readers"]), value["commitment"]
+        if commitment in values:
+            return f"{value_text(values[commitment], full=full)} for {readers}"
+        return f"(private, {commitment.hex()[:8]}) for {readers}"
+
     if not differences:
         click.echo("No differences.")
         return
@@ -58,8 +73,8 @@ def print_differences(differences: Sequence[Difference], *, full: bool) -> None:
         (
             each.key,
             each.kind,
-            None if each.kind is DifferenceKind.ADDED else value_text(each.before, full=full),
-            None if each.kind is DifferenceKind.REMOVED else value_text(each.after, full=full),
+            None if each.kind is DifferenceKind.ADDED else text(each.key, each.before),
+            None if each.kind is DifferenceKind.REMOVED else text(each.key, each.after),
         )
         for each in differences
     ]

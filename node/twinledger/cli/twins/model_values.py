@@ -55,10 +55,13 @@ async def as_meant(
     return await attempt(meant)
 
 
-async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[str, Any]:
+async def fitted_to_model(
+    ledger: Ledger, arguments: Mapping[str, Any], *, strict: bool = False
+) -> dict[str, Any]:
     """Returns a command's arguments with each value in the form that the model needs.
 
-    They stay as they are if the twin has no model, or the caller may not read which.
+    They stay as they are if the twin has no model, or the caller may not read which. With `strict`,
+    a property that fits in no form is refused with MODEL_VIOLATION.
     """
     meant = dict(arguments)
     if not any(arguments.get(name) for name in (*_SECTIONS, *_TYPES)):
@@ -77,16 +80,21 @@ async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[
     model = compiled[model_id]
     for name in _SECTIONS.keys() & arguments:
         meant[name] = tuple(
-            _fitted_assignment(model, _SECTIONS[name], each) for each in meant[name]
+            _fitted_assignment(model, _SECTIONS[name], each, strict) for each in meant[name]
         )
     for name in _TYPES.keys() & arguments:
         meant[name] = _fitted(partial(_TYPES[name], model, arguments["name"]), meant[name])
     return meant
 
 
-def _fitted_assignment(model: CompiledModel, section: Section, assignment: str) -> str:
+def _fitted_assignment(
+    model: CompiledModel, section: Section, assignment: str, strict: bool
+) -> str:
     path, equals, text = assignment.partition("=")
-    return path + equals + _fitted(partial(model.property_type, section, path), text)
+    form = _fitted(partial(model.property_type, section, path), text)
+    if strict:
+        model.property_type(section, path).conform(value_of(form))
+    return path + equals + form
 
 
 def _fitted(type_of: Callable[[], ValueType | None], text: str) -> str:

@@ -124,7 +124,8 @@ def diff(
     states = (result.before, result.after)
     if not device_time:  # by the devices' time a state is not that of one version
         click.echo("{} from {} to {}".format(twin_id, *map(_state_text, states)))
-    print_differences(result.differences, full=full)
+    opened = [each for state in states if state for each in state.opened]
+    print_differences(result.differences, full=full, opened=opened)
     _note_partial(*states)
 
 

@@ -202,10 +202,10 @@ def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **ty
         require_public(typed, paths, "delete", "increment")
         puts: list[Operation] = []
         if typed["readers"] or any(private_arguments(typed, name, paths) for name in _VALUED):
-            # Now, since the ledger cannot check a private value, and so never refuses it.
-            meant = await fitted_to_model(ledger, typed)
-            plain, puts = await _staged(ledger, meant, paths, dry_run=dry_run)
+            plain, puts = await _staged(ledger, typed, paths, dry_run=dry_run)
             result = await submit_or_simulate(ledger, [*plain, *puts], (), dry_run=dry_run)
+        elif typed["copies"]:
+            raise click.UsageError("--copies is for private values; name their readers with --for")
         else:
             result = await as_meant(
                 ledger,
@@ -241,17 +241,20 @@ async def _staged(
     }
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
+    # The ledger cannot check a private value, so a mistake must be caught here.
+    hidden = await fitted_to_model(ledger, {**typed, **private}, strict=True)
+    plain = [_update(await fitted_to_model(ledger, {**typed, **public}))] if is_mixed else []
     puts = await ledger.content.stage(
         typed["twin_id"],
-        assignments(private["values"]),
-        desired=assignments(private["desired"]),
+        assignments(hidden["values"]),
+        desired=assignments(hidden["desired"]),
         readers=typed["readers"],
         copies=typed["copies"] or 0,
         expected_version=None if is_mixed else typed["expected_version"],
         observed_at=typed["observed_at"],
         dry_run=dry_run,
     )
-    return [_update({**typed, **public})] if is_mixed else [], puts
+    return plain, puts
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin relate pump-7 feeds tank-1 --devnet D")

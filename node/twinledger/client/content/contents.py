@@ -13,11 +13,10 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.fetching import Download
 from twinledger.client.content.holders import Patience
 from twinledger.client.content.opening import Opener, present_holders, put_by
-from twinledger.client.content.private_paths import is_within
+from twinledger.client.content.private_paths import is_within, newest_twin
 from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
 from twinledger.client.content.status import Inquiry
 from twinledger.client.operations import Operation
-from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
 from twinledger.client.records.receipts import TransactionReceipt
@@ -34,8 +33,6 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
-_PROOF_SECONDS: Final = 3.0
-_UNPROVABLE: Final = (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED)
 
 
 @checked_methods
@@ -261,14 +258,8 @@ class Contents:
         `twins.update` then refuses to send a public value to them. Writes must go on while nothing
         can be certified, so in that case the answer is one node's word.
         """
-        await self._session.linearize(timeout_seconds)
         try:
-            try:
-                twin = await self._reads.complete_twin(twin_id, _PROOF_SECONDS)
-            except LedgerError as error:
-                if error.code not in _UNPROVABLE:
-                    raise
-                twin = await PlainReads(self._session).twin(twin_id, timeout_seconds)
+            twin = await newest_twin(self._session, self._reads, twin_id, timeout_seconds)
         except LedgerError as error:
             if error.code is not Code.TWIN_NOT_FOUND:
                 raise
@@ -295,6 +286,10 @@ class Contents:
             LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
         """
         contents = await self._changeable(twin_id, name, timeout_seconds)
+        if len(tops := sorted({each.path.partition("/")[0] for each in contents})) > 1:
+            # Sharing cannot be taken back, so a name must not reach further than it was meant to.
+            choices = " or ".join(f"{top}/{name}" for top in tops)
+            raise LedgerError(Code.BAD_REQUEST, f"{name} is ambiguous: name {choices}")
         changes = _sharing(twin_id, contents, frozenset(readers), adding=True)
         return await self._apply(changes, authors, dry_run, timeout_seconds)
 
@@ -459,5 +454,6 @@ def _sharing(
         detail = (
             f"the readers of {contents[0].path} of {twin_id} are {', '.join(contents[0].readers)}"
         )
+        detail += " already" if adding else ", and only those can be removed"
         raise LedgerError(Code.BAD_READERS, detail)
     return changes

@@ -7,7 +7,11 @@ too, with its value. So the refusal must come before anything is sent.
 from collections.abc import Iterable
 from typing import Final
 
+from twinledger.client.connection.session import Session
 from twinledger.client.operations import Change
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
@@ -15,6 +19,8 @@ from twinledger.v1 import operation_pb2
 
 TWINS_MAX: Final = 100_000
 """The most twins that are remembered; those not seen for the longest are dropped."""
+_PROOF_SECONDS: Final = 3.0
+"""How long a write waits for certification."""
 
 
 def path_of(change: Change) -> str:
@@ -26,6 +32,19 @@ def path_of(change: Change) -> str:
 def is_within(path: str, top: str) -> bool:
     """Returns whether a path is `top` or lies below it."""
     return f"{path}/".startswith(f"{top}/")
+
+
+async def newest_twin(session: Session, reads: Reads, twin_id: str, seconds: float | None) -> Twin:
+    """Returns a twin with every acknowledged write; unproven only if that is not certified yet."""
+    await session.linearize(seconds)
+    try:
+        return await reads.complete_twin(twin_id, _PROOF_SECONDS)
+    except LedgerError as error:
+        if error.code is Code.TWIN_NOT_FOUND:
+            raise
+        if error.code is Code.NOT_CERTIFIED:
+            return await PlainReads(session).twin(twin_id, seconds)
+    return await reads.complete_twin(twin_id, seconds)  # the nodes may just be slow
 
 
 class PrivatePaths:
