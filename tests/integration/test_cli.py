@@ -272,11 +272,11 @@ def test_an_ambiguous_name_shares_nothing(run: Run) -> None:
 
 def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:
     sensors = ("--as", "sensors/admin")
-    json_of(run, "twin", "create", "probe-1", *sensors)
-    json_of(run, "twin", "set", "probe-1", "recipe=1", "--for", "member:sensors", *sensors)
+    json_of(run, "twin", "create", "mixer-1", *sensors)
+    json_of(run, "twin", "set", "mixer-1", "recipe=1", "--for", "member:sensors", *sensors)
     warnings = run("consortium", "plan", "remove", "sensors").stderr
-    assert "sensors is the only holder of recipe of probe-1" in warnings
-    assert "probe-1" not in run("consortium", "plan", "remove", "maintenance").stderr
+    assert "sensors is the only holder of recipe of mixer-1" in warnings
+    assert "mixer-1" not in run("consortium", "plan", "remove", "maintenance").stderr
 
 
 def test_a_private_value_is_fitted_to_the_model_or_refused(run: Run, tmp_path: Path) -> None:
