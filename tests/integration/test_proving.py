@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -157,3 +158,40 @@ def test_the_command_line_submits_proves_and_verifies(tmp_path):
             chain_id = node.genesis.chain_id.hex()
             checked = CliRunner().invoke(root, ["verify", str(out), "--chain-id", chain_id])
             assert checked.exit_code == 0, checked.output
+
+
+def test_proofs_of_a_private_value_and_a_file_outlive_their_erasure(tmp_path: Path):
+    manual, price_proof, file_proof = (tmp_path / each for each in ("manual.pdf", "price", "file"))
+    manual.write_bytes(b"%PDF how to prime the pump")
+
+    async def write(ledger: Ledger) -> None:
+        await ledger.twins.create("pump-7")
+        await ledger.content.set("pump-7", {"price": 4200})
+        await ledger.content.attach("pump-7", manual)
+        await ledger.submit(op.create_twin("later"), certified=True)
+        with refused(Code.CONTENT_NOT_FOUND, "file/none"):
+            await ledger.prove(proofs.content("pump-7", "file/none"))
+
+    async def erase(ledger: Ledger) -> None:
+        await ledger.content.erase("pump-7", everything=True)
+        await ledger.submit(op.create_twin("last"), certified=True)
+
+    def run(*words: object) -> str:
+        return CliRunner().invoke(root, [str(word) for word in words]).output
+
+    with SingleNode(tmp_path) as node:
+        Identity(node.admin.identity, node.key).save(tmp_path / "admin.key")
+        profile = replace(Profile.of_genesis(node.genesis), key=tmp_path / "admin.key")
+        profile.save(tmp_path / "profile.toml")
+        prove = ("twin", "prove", "pump-7", "--profile", tmp_path / "profile.toml", "--out")
+        with_ledger(node, write)
+        assert "learns the private value" in run(*prove, price_proof, "--property", "price")
+        assert "Proven in" in run(*prove, file_proof, "--file", "manual.pdf")
+        with_ledger(node, erase)
+        assert "CONTENT_ERASED" in run(*prove, tmp_path / "late", "--property", "price")
+        record = run(*prove, tmp_path / "record", "--property", "content/reported/price")
+        assert ("erased on" in record, "value 4200" in record) == (True, False)
+
+    chain = ("--chain-id", node.genesis.chain_id.hex())
+    assert "stands for the value 4200." in run("verify", price_proof, *chain)
+    assert "of the file manual.pdf." in run("verify", file_proof, *chain, "--file", manual)
