@@ -90,7 +90,10 @@ def progress_bar(*, as_json: bool) -> Iterator[Callable[[Progress], None] | None
     with progress.Progress(*columns, console=console.Console(stderr=True), transient=True) as bars:
 
         def update(now: Progress) -> None:
-            if now.phase not in tasks:  # a resumed transfer does not begin at 0
+            if now.phase not in tasks:
+                for finished in tasks.values():
+                    bars.update(finished, visible=False)
+                # A resumed transfer does not begin at 0.
                 tasks[now.phase] = bars.add_task(_PHASES[now.phase], completed=now.done)
             bars.update(tasks[now.phase], completed=now.done, total=now.size)
 
