@@ -185,6 +185,7 @@ async def two_disks_of_five(membership: Membership) -> None:
             assert time.monotonic() < deadline, "nobody says that what is read is old"
             assert (await late.twins.get("pump")).properties[0].value == 1
             await asyncio.sleep(POLL_S)
+        assert await late.content.private_paths("pump") == []  # so `twin set` goes on too
     for entry in lost:
         await rotate_leaked_admin(membership, entry.member)
         await membership.replace(entry, suffix="2")

@@ -42,7 +42,7 @@ async def newest_twin(session: Session, reads: Reads, twin_id: str, seconds: flo
     except LedgerError as error:
         if error.code is Code.TWIN_NOT_FOUND:
             raise
-        if error.code is Code.NOT_CERTIFIED:
+        if error.code in (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED):
             return await PlainReads(session).twin(twin_id, seconds)
     return await reads.complete_twin(twin_id, seconds)  # the nodes may just be slow
 
