@@ -1,0 +1,41 @@
+"""A node that misbehaves as a holder while a file in its folder says so. Only tests start it.
+
+With the file `lie` it alters the chunks that it sends to peers, and with `stall` it withholds them;
+both from the third chunk on. It notes in `served` the first chunk that each fetch asked for.
+"""
+
+import asyncio
+import functools
+import sys
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from pathlib import Path
+from typing import Any
+
+from twinledger.node.main import run
+from twinledger.node.services.holder_service import HolderService
+
+HONEST_CHUNKS = 2
+CONFIG = Path(sys.argv[sys.argv.index("--config") + 1]).resolve()
+honest: Any = HolderService.fetch_content
+
+
+@functools.wraps(honest)
+async def faulty(service: HolderService, request: Any, certificate: Any) -> AsyncIterator[Any]:
+    """Answers like an honest node, but for the faults."""
+    index = request.read.first_chunk - 1
+    with CONFIG.with_name("served").open("a") as served:
+        print(request.hello.node_id, request.read.reference.twin_id, index + 1, file=served)
+    async with aclosing(honest(service, request, certificate)) as parts:
+        async for part in parts:
+            if part.chunk and index >= HONEST_CHUNKS:
+                while CONFIG.with_name("stall").exists():  # noqa: ASYNC110 - another process's
+                    await asyncio.sleep(0.02)
+                if CONFIG.with_name("lie").exists():
+                    part.chunk = part.chunk[::-1]
+            index += 1
+            yield part
+
+
+HolderService.fetch_content = faulty  # type: ignore[method-assign]
+sys.exit(run(CONFIG))
