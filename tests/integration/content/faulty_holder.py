@@ -1,7 +1,8 @@
 """A node that misbehaves as a holder while a file in its folder says so. Only tests start it.
 
 With the file `lie` it alters the chunks that it sends to peers, and with `stall` it withholds them;
-both from the third chunk on. It notes in `served` the first chunk that each fetch asked for.
+both from the third chunk on. It notes in `served` the first chunk that each fetch asked for. If
+it starts with the file `scrub`, it checks its store at once.
 """
 
 import asyncio
@@ -12,6 +13,7 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
+from twinledger.node.content import reconciling
 from twinledger.node.main import run
 from twinledger.node.services.holder_service import HolderService
 
@@ -37,5 +39,7 @@ async def faulty(service: HolderService, request: Any, certificate: Any) -> Asyn
             yield part
 
 
-HolderService.fetch_content = faulty  # type: ignore[method-assign]
+if CONFIG.with_name("scrub").exists():
+    vars(reconciling).update(SCRUB_EVERY_S=1.0, _SCRUB_PAUSE_S=0.0)
+HolderService.fetch_content = faulty  # type: ignore[method-assign,assignment]
 sys.exit(run(CONFIG))

@@ -16,8 +16,13 @@ from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.ledger.content.reference import Reference
 from twinledger.node.configuration import load
+from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.storage.content.store import ContentStore, Listing
+from twinledger.v1.content_service_pb2 import ReadContentRequest
+from twinledger.v1.holder_service_pb2 import FetchContentRequest
+from twinledger.v1.peer_service_pb2 import PeerHello
 
 AUTHOR, READER, THIRD, OUTSIDER = MEMBERS = "utility", "maintenance", "sensors", "regulator"
 PROGRAM = (str(Path(__file__).with_name("faulty_holder.py")),)
@@ -82,6 +87,15 @@ class Holders:
         file = self.folder(member) / "served"
         lines = [line.split() for line in file.read_text().splitlines()] if file.exists() else []
         return [(n.removesuffix("-1"), int(first)) for n, twin, first in lines if twin == twin_id]
+
+    def fetch(self, member: str, reference: Reference) -> FetchContentRequest:
+        """Returns the request with which a member's node asks for a version."""
+        chain_id = self.devnet.layout.chain_id
+        hello = PeerHello(
+            node_id=f"{member}-1", chain_id=chain_id, protocol_version=PROTOCOL_VERSION
+        )
+        read = ReadContentRequest(reference=reference.to_message())
+        return FetchContentRequest(hello=hello, read=read)
 
     def store(self, member: str) -> ContentStore:
         return load(self.folder(member) / "node.toml").content_store(self.devnet.layout.chain_id)

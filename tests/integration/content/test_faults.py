@@ -3,11 +3,13 @@
 Nothing acknowledged is lost, and nothing reaches a node that is not named.
 """
 
+import asyncio
 import os
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
 
 from tests.integration.content.holders import (
@@ -27,7 +29,12 @@ from tests.integration.test_disk_low import fill, small_disk
 from tests.unit.storage.content.items import files_in, flip
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
+from twinledger.client.connection.failures import from_rpc
+from twinledger.credentials.channels import open_channel
+from twinledger.credentials.key_files import passphrase_of_environment
+from twinledger.credentials.node_keys import read_transports
 from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 
 pytestmark = pytest.mark.full
 
@@ -140,7 +147,43 @@ def test_a_reader_that_is_removed_under_way_destroys_its_part_and_gets_no_more(h
     assert holders.items(READER, twin_id) == []
 
 
-def test_a_damaged_chunk_is_fetched_again_when_a_read_finds_it(holders):
+def test_a_holder_that_rebuilds_its_chain_keeps_what_it_was_given_later(holders):
+    twin_id = holders.new_twin()
+    attach(holders, twin_id)
+    with holders.client(AUTHOR) as author:
+        author.content.share(twin_id, "scan", readers(THIRD))
+        holders.await_file(THIRD, twin_id)
+        holders.kill(THIRD)
+        fetches = holders.served(AUTHOR, twin_id)
+        shutil.rmtree(holders.folder(THIRD) / "data" / "chain")
+        holders.up()
+        until(lambda: states(author, twin_id)[THIRD] == "holds")
+    assert holders.served(AUTHOR, twin_id) == fetches
+
+
+def test_a_node_cannot_fetch_under_another_nodes_name(holders):
+    twin_id, layout = holders.new_twin(), holders.devnet.layout
+    attach(holders, twin_id, READER)
+    (item,) = holders.items(AUTHOR, twin_id)
+    author, outsider = (
+        read_transports(holders.folder(each) / "keys", passphrase_of_environment)[0]
+        for each in (AUTHOR, OUTSIDER)
+    )
+
+    async def refusal(claimed: str) -> Code:
+        address = layout.node(f"{AUTHOR}-1").peer_address
+        async with open_channel(address, author.certificate, outsider) as channel:
+            call = HolderServiceStub(channel).FetchContent(holders.fetch(claimed, item.reference))
+            with pytest.raises(grpc.aio.AioRpcError) as refused:
+                await anext(aiter(call))
+        return from_rpc(refused.value, address).code
+
+    assert asyncio.run(refusal(READER)) is Code.PEER_CERTIFICATE
+    assert asyncio.run(refusal(OUTSIDER)) is Code.NOT_A_READER
+
+
+@pytest.mark.parametrize("finder", ["a read", "scrubbing"])
+def test_a_damaged_chunk_is_fetched_again(holders, finder):
     twin_id, folder = holders.new_twin(), holders.folder(READER) / "content"
     attach(holders, twin_id, READER)
     (file,) = [
@@ -150,8 +193,13 @@ def test_a_damaged_chunk_is_fetched_again_when_a_read_finds_it(holders):
     ]
     flip(file, 3 * CHUNK_BYTES + CHUNK_BYTES // 2)
     assert code_of(lambda: holders.stored(READER, twin_id)) is Code.CONTENT_DAMAGED
-    with holders.client(READER) as reader:
-        until(lambda: b"".join(reader.content.stream(twin_id, "scan")) == FILE)
+    if finder == "scrubbing":
+        holders.kill(READER)
+        with holders.fault(READER, "scrub"):
+            holders.up()
+    else:
+        with holders.client(READER) as reader:
+            until(lambda: b"".join(reader.content.stream(twin_id, "scan")) == FILE)
     holders.await_file(READER, twin_id)
     assert holders.served(AUTHOR, twin_id)[-1] == (READER, 3)
 

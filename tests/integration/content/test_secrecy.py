@@ -7,6 +7,7 @@ import asyncio
 import os
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -33,11 +34,7 @@ from twinledger.client import Code
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
 from twinledger.ledger.content.reference import Reference
-from twinledger.node.peers.transport import PROTOCOL_VERSION
-from twinledger.v1.content_service_pb2 import ReadContentRequest
-from twinledger.v1.holder_service_pb2 import FetchContentRequest
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
-from twinledger.v1.peer_service_pb2 import PeerHello
 
 CARRIED = defaultdict[Link, bytearray](bytearray)
 
@@ -80,14 +77,10 @@ def on_disk(folder: Path) -> bytes:
 def fetched_by(holders: Holders, member: str, reference: Reference) -> Code | None:
     """Asks the author's node for content as a member's node would; returns the refusal."""
     layout = holders.devnet.layout
-    hello = PeerHello(
-        node_id=f"{member}-1", chain_id=layout.chain_id, protocol_version=PROTOCOL_VERSION
-    )
-    read = ReadContentRequest(reference=reference.to_message())
     with grpc.insecure_channel(layout.node(f"{AUTHOR}-1").peer_address) as channel:
-        parts = HolderServiceStub(channel).FetchContent(FetchContentRequest(hello=hello, read=read))
+        parts = HolderServiceStub(channel).FetchContent(holders.fetch(member, reference))
         try:
-            assert next(parts).header
+            assert next(iter(parts)).header
         except grpc.RpcError as error:
             return from_rpc(error, "the author's node").code  # type: ignore[arg-type]
     return None
@@ -103,7 +96,7 @@ def test_a_private_value_reaches_only_its_holders_and_is_gone_after_an_erasure(h
         salt = holders.store(READER).open(item.reference).header.salt
         for member in (THIRD, OUTSIDER):
             with holders.client(member) as other:
-                assert code_of(lambda o=other: o.content.get(twin_id, "price")) is Code.NOT_A_READER
+                assert code_of(partial(other.content.get, twin_id, "price")) is Code.NOT_A_READER
                 assert states(other, twin_id) == {AUTHOR: "holds", READER: "holds"}
         keys = [
             path.read_bytes()[-32:]

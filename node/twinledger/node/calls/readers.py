@@ -9,6 +9,8 @@ snapshot calls `check_read` for that.
 """
 
 import asyncio
+import math
+import sys
 import threading
 import time
 from collections.abc import Callable, Hashable
@@ -60,6 +62,12 @@ _read: Final = _Read()
 def take_at_most(seconds: float) -> None:
     """Limits the current read to `seconds` more of CPU time."""
     _read.seconds, _read.ends_s = seconds, time.thread_time() + seconds
+
+
+def lift_limits() -> None:
+    """Lets the current read go on until its caller leaves. Its caller must pace such reads."""
+    take_at_most(math.inf)
+    _read.scanned_bytes = -sys.maxsize
 
 
 def check_read(scanned_bytes: int) -> None:

@@ -27,17 +27,17 @@ logger = logging.getLogger(__name__)
 class Chores(Generic[Key]):
     """The chores of one kind. Used by the event loop only."""
 
-    work: Callable[[Key], Awaitable[bool]]
-    """Does a chore, and returns whether it is done. An exception counts as not done."""
+    work: Callable[[str, Key], Awaitable[bool]]
+    """Does a party's chore, and returns whether it is done. An exception counts as not done."""
     workers_each: int
-    _queues: dict[Hashable, OrderedDict[Key, None]] = field(default_factory=dict)
-    _workers: dict[Hashable, set[asyncio.Task[None]]] = field(default_factory=dict)
+    _queues: dict[str, OrderedDict[Key, None]] = field(default_factory=dict)
+    _workers: dict[str, set[asyncio.Task[None]]] = field(default_factory=dict)
     _running: dict[Key, bool] = field(default_factory=dict)
     """The chores under way, and whether each was added again meanwhile."""
     _pauses: dict[Key, tuple[float, asyncio.TimerHandle]] = field(default_factory=dict)
     _closed: bool = False
 
-    def add(self, party: Hashable, key: Key) -> None:
+    def add(self, party: str, key: Key) -> None:
         """Queues a chore, also one that pauses. One that is under way is done once more."""
         if self._closed:
             return
@@ -49,7 +49,7 @@ class Chores(Generic[Key]):
         if len(workers) < self.workers_each:
             workers.add(asyncio.create_task(self._work_for(party), name="content"))
 
-    def queued(self, party: Hashable) -> int:
+    def queued(self, party: str) -> int:
         """Returns how many chores of a party wait for a worker."""
         return len(self._queues.get(party, ()))
 
@@ -60,7 +60,7 @@ class Chores(Generic[Key]):
             timer.cancel()
         await cancel_and_wait(*(task for tasks in self._workers.values() for task in tasks))
 
-    async def _work_for(self, party: Hashable) -> None:
+    async def _work_for(self, party: str) -> None:
         queue = self._queues[party]
         while queue:
             key, _ = queue.popitem(last=False)
@@ -70,12 +70,12 @@ class Chores(Generic[Key]):
                 await self._do(party, key)
         self._workers[party] -= {asyncio.current_task()}
 
-    async def _do(self, party: Hashable, key: Key) -> None:
+    async def _do(self, party: str, key: Key) -> None:
         pause_s, timer = self._pauses.pop(key, (FIRST_PAUSE_S / _GROWTH, None))
         if timer is not None:
             timer.cancel()
         self._running[key] = False
-        done = await succeeds(self.work(key))
+        done = await succeeds(self.work(party, key))
         if self._running.pop(key):
             self._queues[party][key] = None
         elif not done:

@@ -3,10 +3,14 @@
 Blocks only say where to look. A pass over all paths, at the start and then now and again, finds
 whatever they did not announce: a snapshot's changes, an expired staging, a file that was deleted.
 Destroying has workers of its own, so no transfer delays an erasure.
+
+A survey takes time in proportion to a path's versions, which its authors choose. So each kind of
+work is charged to the member that the content comes from, and gets only a share of the CPU.
 """
 
 import asyncio
 import random
+import time
 from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from contextlib import suppress
@@ -15,8 +19,11 @@ from functools import partial
 from itertools import islice
 from typing import Final, TypeVar
 
+from twinledger.consensus import NodeId
 from twinledger.ledger.content.reference import Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.calls.readers import lift_limits
+from twinledger.node.calls.shares import Shares
 from twinledger.node.content.chores import Chores, succeeds
 from twinledger.node.content.fetching import Fetcher
 from twinledger.node.content.holdings import Holdings
@@ -48,8 +55,9 @@ _BACKLOG_MAX: Final = 16_384
 _REMEMBERED_MAX: Final = 16_384
 _FAILURES_MAX: Final = 8
 """After so many versions of one path have failed, the others wait for the next attempt."""
-_PARTY: Final = "/reconciling"
-"""This work's share of the content threads. No member has such a name."""
+_BLOCKS: Final = "/blocks"
+_ALL_PATHS: Final = "/all"
+"""The parties of the work that is charged to no member. No member has such a name."""
 
 Element = TypeVar("Element")
 
@@ -74,6 +82,7 @@ class Reconciler:
         self._reviews = Chores(self._review, workers_each=2)
         self._paths = Chores(self._fetch_path, workers_each=2)
         self._versions = Chores(self._fetch_version, workers_each=4)
+        self._shares = Shares()
         self._written: dict[bytes, None] = {}
         self._wake = asyncio.Event()
         self._pass_due = asyncio.Event()
@@ -102,9 +111,9 @@ class Reconciler:
 
     def review(self, path: TwinPath) -> None:
         """Has a path compared with the state soon."""
-        self._reviews.add("changed", path)
+        self._reviews.add(_BLOCKS, path)
 
-    async def tidy(self, path: TwinPath, party: str = _PARTY) -> Survey:
+    async def tidy(self, path: TwinPath, party: str) -> Survey:
         """Destroys what must go at a path, if it can, and has what is missing fetched.
 
         Returns:
@@ -114,13 +123,13 @@ class Reconciler:
         survey = await self._survey(path, party, now_us)
         failed = await self._destroy(survey.erased, party)
         if survey.unwanted and await succeeds(self._confirm_fresh()):
-            fresh = await self._judge(path, survey.unwanted, party, now_us)
+            fresh = await self._survey(path, party, now_us, survey.unwanted)
             failed += await self._destroy(fresh.erased + fresh.unwanted, party)
         if not survey.tidy:
             survey = await self._survey(path, party, now_us)
         self._note_undestroyed(path, failed)
         if survey.content is not None and (survey.missing or path in self.shortfalls):
-            self._paths.add((survey.content.provider, is_file(path.path)), path)
+            self._paths.add(_fetching(survey.content.provider, path.path), path)
         return survey
 
     # Finding the work.
@@ -137,13 +146,13 @@ class Reconciler:
 
     async def _look_at(self, keys: list[bytes]) -> None:
         holdings = self._holdings
-        contents, due = await holdings.check(_PARTY, partial(_changes, keys, holdings.member))
+        contents, due = await holdings.check(_BLOCKS, partial(_changes, keys, holdings.member))
         for content in contents:
             path = TwinPath(content.twin_id, content.path)
             if self._reviewed.get(path) != _terms(content):
-                self.review(path)
+                self._reviews.add(f"review/{content.provider}", path)
         for reference in due:
-            party = reference.member, reference.is_file
+            party = _fetching(reference.member, reference.path)
             if self._versions.queued(party) < _BACKLOG_MAX:
                 self._versions.add(party, reference)
             else:
@@ -162,9 +171,7 @@ class Reconciler:
     async def _pass(self) -> None:
         """Reviews every path that names this member, and every path in the store."""
         holdings, seen = self._holdings, None
-        prefix = f"{holdings.member}/".encode()
-        keys = await holdings.check(_PARTY, lambda state: list(state.scan_index(HELD, prefix)))
-        named = {TwinPath(*split_content_key(prefix + key)) for key in keys}
+        named = await holdings.check(_ALL_PATHS, partial(_paths_of, holdings.member))
         for path in named:
             await self._review_in_turn(path)
         async for item in self._in_batches(holdings.store.all_items()):
@@ -173,12 +180,12 @@ class Reconciler:
                 await self._review_in_turn(seen)
 
     async def _review_in_turn(self, path: TwinPath) -> None:
-        if not await succeeds(self._review(path)):
-            self._reviews.add("pass", path)
+        if not await succeeds(self._review(_ALL_PATHS, path)):
+            self._reviews.add(_ALL_PATHS, path)
 
     async def _in_batches(self, elements: Iterator[Element]) -> AsyncIterator[Element]:
         """Yields the elements of an iterator that blocks."""
-        while batch := await self._holdings.run(_PARTY, lambda: list(islice(elements, _BATCH))):
+        while batch := await self._holdings.run(_ALL_PATHS, lambda: list(islice(elements, _BATCH))):
             for element in batch:
                 yield element
 
@@ -187,37 +194,37 @@ class Reconciler:
         while True:
             await holdings.wanted.wait()
             holdings.wanted.clear()
-            for reference in holdings.damaged:
-                self._paths.add((reference.member, reference.is_file), TwinPath.of(reference))
+            for each in holdings.damaged:
+                self._paths.add(_fetching(each.member, each.path), TwinPath.of(each))
 
     async def _scrub(self) -> None:
         """Reads everything slowly, to find damage while other holders still have a good copy."""
         while True:
             await asyncio.sleep(SCRUB_EVERY_S)
-            await succeeds(self.scrub(_SCRUB_PAUSE_S))
+            await succeeds(self._scrub_once())
 
-    async def scrub(self, pause_s: float) -> None:
+    async def _scrub_once(self) -> None:
         """Reads every complete item once, and has those fetched again that are damaged."""
         holdings = self._holdings
         async for listing in self._in_batches(holdings.store.all_items()):
             try:
                 if listing.complete:
-                    await self._read_through(listing.reference, pause_s)
+                    await self._read_through(listing.reference)
             except LedgerError as error:
                 if error.code is Code.CONTENT_DAMAGED:
                     holdings.note_damage(listing.reference)
 
-    async def _read_through(self, reference: Reference, pause_s: float) -> None:
-        item = await self._holdings.run(_PARTY, self._holdings.store.open, reference)
+    async def _read_through(self, reference: Reference) -> None:
+        item = await self._holdings.run(_ALL_PATHS, self._holdings.store.open, reference)
         for index in range(item.header.chunk_count):
-            await self._holdings.run(_PARTY, item.read, index)
-            await asyncio.sleep(pause_s)
+            await self._holdings.run(_ALL_PATHS, item.read, index)
+            await asyncio.sleep(_SCRUB_PAUSE_S)
 
     # Destroying.
 
-    async def _review(self, path: TwinPath) -> bool:
+    async def _review(self, party: str, path: TwinPath) -> bool:
         self._reviewed.pop(path, None)
-        survey = await self.tidy(path)
+        survey = await self.tidy(path, party)
         if survey.content is not None:
             self._surveyed(survey.content)
             self._reviewed[path] = _terms(survey.content)
@@ -225,22 +232,31 @@ class Reconciler:
                 self._reviewed.popitem(last=False)
         return survey.tidy
 
-    async def _survey(self, path: TwinPath, party: str, now_us: int) -> Survey:
-        items = await self._holdings.run(party, self._holdings.store.items, *path)
-        return await self._judge(path, items, party, now_us)
+    async def _survey(
+        self, path: TwinPath, party: str, now_us: int, items: list[Listing] | None = None
+    ) -> Survey:
+        """Compares a path's items, or only these, with the newest state, in the party's share."""
+        holdings, took_s = self._holdings, 0.0
+        member, damaged = holdings.member, frozenset(holdings.damaged)
 
-    async def _judge(self, path: TwinPath, items: list[Listing], party: str, now_us: int) -> Survey:
-        holdings = self._holdings
-        damaged = holdings.damaged.intersection(item.reference for item in items)
-        judge = partial(
-            Survey.of,
-            path=path,
-            items=items,
-            damaged=damaged,
-            member=holdings.member,
-            now_us=now_us,
-        )
-        return await holdings.check(party, judge)
+        def survey() -> Survey:
+            nonlocal took_s
+            began_s = time.thread_time()
+            lift_limits()  # or a path with enough versions could never be erased
+            try:
+                listed = holdings.store.items(*path) if items is None else items
+                with holdings.chain.snapshot() as state:
+                    return Survey.of(
+                        state, path, listed, damaged=damaged, member=member, now_us=now_us
+                    )
+            finally:
+                took_s = time.thread_time() - began_s
+
+        await self._shares.turn(NodeId(party), 0)
+        try:
+            return await holdings.run(party, survey)
+        finally:
+            self._shares.take(NodeId(party), took_s)
 
     async def _confirm_fresh(self) -> bool:
         try:
@@ -270,14 +286,14 @@ class Reconciler:
 
     # Fetching.
 
-    async def _fetch_version(self, reference: Reference) -> bool:
+    async def _fetch_version(self, party: str, reference: Reference) -> bool:
         """Tries once for a new version. If that fails, its path's chore takes over."""
         if not await succeeds(self._fetcher.fetch(reference)):
-            self._paths.add((reference.member, reference.is_file), TwinPath.of(reference))
+            self._paths.add(party, TwinPath.of(reference))
         return True
 
-    async def _fetch_path(self, path: TwinPath) -> bool:
-        survey = await self._survey(path, _PARTY, 0)
+    async def _fetch_path(self, party: str, path: TwinPath) -> bool:
+        survey = await self._survey(path, party, now_us=0)
         # In random order after the newest, so that versions which are lost hide no others.
         older = survey.missing[1:]
         missing, fetched = survey.missing[:1] + random.sample(older, len(older)), 0
@@ -306,6 +322,18 @@ class Reconciler:
             self.shortfalls[path] = shortfall
             alarms.missing += shortfall.missing
             alarms.lost += shortfall.lost
+
+
+def _fetching(member: str, path: str) -> str:
+    """Returns the party that fetches a member's content. No value waits behind a file."""
+    return f"{'files' if is_file(path) else 'values'}/{member}"
+
+
+def _paths_of(member: str, state: ChainReader) -> set[TwinPath]:
+    """Returns the paths whose records name a member as a present or former holder."""
+    lift_limits()
+    prefix = f"{member}/".encode()
+    return {TwinPath(*split_content_key(prefix + key)) for key in state.scan_index(HELD, prefix)}
 
 
 def _terms(content: Content) -> object:

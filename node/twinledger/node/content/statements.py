@@ -79,8 +79,10 @@ class Statements:
     async def gather(self, path: TwinPath) -> list[HolderAnswer]:
         """Asks every member in a path's record at once. A silent one's kept statement stands in."""
         content = await self.holdings.check(_PARTY, lambda state: find_content(state, *path))
-        holders = content.holders if content else ()
-        return await asyncio.gather(*(self._answer(path, holder) for holder in holders))
+        if content is None:
+            return []
+        party = f"state/{content.provider}"
+        return await asyncio.gather(*(self._answer(path, each, party) for each in content.holders))
 
     def collect(self, content: Content) -> None:
         """Has the confirmations collected that the other members in a record owe."""
@@ -89,12 +91,12 @@ class Statements:
                 path = TwinPath(content.twin_id, content.path)
                 self.chores.add(holder.member, (path, holder.member))
 
-    async def _answer(self, path: TwinPath, holder: Holder) -> HolderAnswer:
+    async def _answer(self, path: TwinPath, holder: Holder, party: str) -> HolderAnswer:
         answer = HolderAnswer(member=holder.member)
         try:
             async with asyncio.timeout(ANSWER_S):
                 if holder.member == self.holdings.member:
-                    answer.statement.CopyFrom(await self.own(path, _PARTY))
+                    answer.statement.CopyFrom(await self.own(path, party))
                 else:
                     answer.statement.CopyFrom(await self._ask(path, holder))
         except TimeoutError:
@@ -156,7 +158,7 @@ class Statements:
             return bool(kept and self._verify(kept, path, holder.member).confirms(holder.asked))
         return False
 
-    async def _collect(self, chore: tuple[TwinPath, MemberName]) -> bool:
+    async def _collect(self, _party: str, chore: tuple[TwinPath, MemberName]) -> bool:
         path, member = chore
         holder = await self.holdings.check(_PARTY, partial(self._owing, path, member))
         if holder is None or self.channels.consortium().member(member) is None:

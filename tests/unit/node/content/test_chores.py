@@ -1,0 +1,65 @@
+"""Chores are fair between parties, are repeated until they succeed, and never raise."""
+
+import asyncio
+
+from tests.unit.client.looped import looped, until
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.content import chores as module
+from twinledger.node.content.chores import Chores
+
+
+@looped
+async def test_a_party_whose_chores_hang_delays_no_other() -> None:
+    begun = list[str]()
+
+    async def hang(_party: str, key: str) -> bool:
+        begun.append(key)
+        return await asyncio.Event().wait()
+
+    chores = Chores(hang, workers_each=2)
+    for key in "abc":
+        chores.add("hostile", key)
+    chores.add("honest", "d")
+    await until(lambda: "d" in begun)
+    assert (begun, chores.queued("hostile")) == (["a", "b", "d"], 1)
+    await chores.close()
+
+
+@looped
+async def test_a_chore_is_repeated_until_it_succeeds_whatever_it_raises(
+    monkeypatch, caplog
+) -> None:
+    monkeypatch.setattr(module, "FIRST_PAUSE_S", 0.0)
+    outcomes = [False, LedgerError(Code.CONTENT_LOST), ZeroDivisionError(), True]
+
+    async def work(_party: str, _key: str) -> bool:
+        outcome = outcomes.pop(0)
+        if isinstance(outcome, Exception):
+            raise outcome
+        return bool(outcome)
+
+    chores = Chores(work, workers_each=1)
+    chores.add("maker", "a")
+    await until(lambda: not outcomes)
+    await chores.close()
+    assert caplog.text.count("unexpected error") == 1
+
+
+@looped
+async def test_a_chore_that_is_added_while_it_runs_is_done_once_more_afterwards() -> None:
+    steps = list[str]()
+
+    async def work(_party: str, key: str) -> bool:
+        steps.append("begin")
+        if len(steps) == 1:
+            chores.add("maker", key)
+            chores.add("other", key)
+        await asyncio.sleep(0)
+        steps.append("end")
+        return True
+
+    chores: Chores[str] = Chores(work, workers_each=2)
+    chores.add("maker", "a")
+    await until(lambda: len(steps) >= 4)
+    await chores.close()
+    assert steps == ["begin", "end"] * 2
