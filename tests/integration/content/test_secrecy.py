@@ -142,6 +142,7 @@ def test_a_member_that_copies_a_commitment_to_its_own_twin_does_not_get_the_byte
     assert marker.encode() not in on_the_wire(holders, OUTSIDER)
 
 
+@pytest.mark.full
 def test_a_later_reader_gets_only_the_newest_version_and_destroys_it_when_removed(holders):
     twin_id = holders.new_twin()
     with holders.client(AUTHOR) as author:
@@ -159,6 +160,7 @@ def test_a_later_reader_gets_only_the_newest_version_and_destroys_it_when_remove
         assert len(holders.items(AUTHOR, twin_id)) == 2
 
 
+@pytest.mark.full
 def test_the_next_holder_continues_where_one_began_to_lie(holders):
     twin_id = holders.new_twin()
     with holders.client(AUTHOR) as author:
