@@ -8,6 +8,7 @@ import os
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import grpc
 import pytest
@@ -59,12 +60,13 @@ def attach(holders: Holders, twin_id: str, *others: str, copies: int = 0) -> Non
         author.content.attach(twin_id, FILE, name="scan", readers=readers(*others), copies=copies)
 
 
-def test_a_holder_that_is_killed_while_fetching_resumes(holders):
+@pytest.mark.parametrize("killed", [READER, AUTHOR])
+def test_a_transfer_resumes_after_either_end_was_killed(holders, killed):
     twin_id = holders.new_twin()
     with holders.fault(AUTHOR, "stall"):
         attach(holders, twin_id, READER, copies=1)
         holders.await_stalled(READER, twin_id)
-        holders.kill(READER)
+        holders.kill(killed)
     holders.up()
     holders.await_file(READER, twin_id)
     assert holders.served(AUTHOR, twin_id)[-1] == (READER, 2)
@@ -173,7 +175,9 @@ def test_a_node_cannot_fetch_under_another_nodes_name(holders):
     async def refusal(claimed: str) -> Code:
         address = layout.node(f"{AUTHOR}-1").peer_address
         async with open_channel(address, author.certificate, outsider) as channel:
-            call = HolderServiceStub(channel).FetchContent(holders.fetch(claimed, item.reference))
+            call: Any = HolderServiceStub(channel).FetchContent(
+                holders.fetch(claimed, item.reference)
+            )
             with pytest.raises(grpc.aio.AioRpcError) as refused:
                 await anext(aiter(call))
         return from_rpc(refused.value, address).code
