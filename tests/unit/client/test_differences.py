@@ -91,6 +91,7 @@ def test_all_of_a_new_twin_is_added() -> None:
 
 def test_every_field_of_a_twin_is_compared_or_left_out_on_purpose() -> None:
     compared = {"owner", "model", "retired", "successor", "properties", "relationships"}
-    compared |= {"series", "commands"}
+    compared |= {"series", "commands", "contents"}
     left_out = {"id", "version", "history_head", "height", "partial"}
+    left_out |= {"opened"}  # a new private value shows as a new commitment
     assert {each.name for each in fields(Twin)} == compared | left_out

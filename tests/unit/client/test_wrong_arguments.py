@@ -119,7 +119,7 @@ def other_calls() -> Iterator[Callable[..., Any]]:
     for module in (operations, proofs):
         for name, function in inspect.getmembers(module, inspect.isfunction):
             is_own = function.__module__ == module.__name__ and not name.startswith("_")
-            if is_own and name not in ("answers", "verified"):  # what `prove` is made of
+            if is_own and name not in ("answers", "verified", "with_opening"):  # parts of `prove`
                 yield function
     built = (client.Identity, client.Cursor, client.Profile, client.SignedTransaction)
     yield from built
