@@ -42,7 +42,8 @@ async def newest_twin(session: Session, reads: Reads, twin_id: str, seconds: flo
     except LedgerError as error:
         if error.code is Code.TWIN_NOT_FOUND:
             raise
-        if error.code in (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED):
+        # The error may be that of a node that is down, which is why nothing is certified.
+        if reads.uncertified_height or error.code in (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED):
             return await PlainReads(session).twin(twin_id, seconds)
     return await reads.complete_twin(twin_id, seconds)  # the nodes may just be slow
 
