@@ -1,6 +1,7 @@
 """One twin: its values, charts, history and surroundings, all under one time slider."""
 
 import asyncio
+from functools import partial
 from typing import Final
 
 from nicegui import background_tasks
@@ -8,11 +9,11 @@ from nicegui import background_tasks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import firings, sentences, twin_cards
+from twinledger.mirror.explorer.pages import firings, sentences, twin_cards, twin_contents
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import chain, consortium, contents, history, menus, twins
+from twinledger.mirror.reading import chain, consortium, history, menus, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
@@ -92,6 +93,9 @@ class _TwinPage:
                 with elements.card("History", "times in UTC") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
                 self._values = Region("its values", self._load_twin, self._draw_values)
+                # Apart from the values, or each reading would load the pictures again.
+                draw_files = partial(twin_contents.files, visit)
+                self._files = Region("its files", self._load_files, draw_files)
             if not is_series(self._main_key):  # its properties say what it is
                 history_card.move(wide)
             with narrow:
@@ -108,6 +112,7 @@ class _TwinPage:
         for chart in self._charts:
             await chart.show(self._twin, self._slider.at_us)
         await self._history.reload()
+        await self._files.reload()
         await self._rules.reload()
         await self._around.reload()
         if self._proving:
@@ -125,6 +130,7 @@ class _TwinPage:
             return
         before = self._twin and self._twin.version
         await self._values.keep_up()
+        await self._files.keep_up()
         if self._twin and self._twin.version != before:
             for chart in self._charts:
                 await chart.show(self._twin, None)
@@ -140,12 +146,10 @@ class _TwinPage:
             await verifying.explain(self._visit, claim, self._proof, brief=True)
 
     async def _load_twin(self) -> tuple[TwinDetail | None, list[ContentDetail]]:
-        visit = self._visit
-        twin = self._twin = await visit.ask(_as_of, self._id, self._slider.at_us)
+        twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
         if twin is None:
             return None, []
-        listed = twin_cards.listed_contents(visit, twin)
-        opened = await contents.open_all(visit.mirror, visit.identity, listed)
+        opened = await twin_contents.open_listed(self._visit, twin, files=False)
         return twin_cards.without_height(twin), opened
 
     def _draw_values(self, answer: tuple[TwinDetail | None, list[ContentDetail]]) -> None:
@@ -157,6 +161,11 @@ class _TwinPage:
             return
         twin_cards.values(self._visit, twin, opened, [chart.key for chart in self._charts])
         twin_cards.commands(self._visit, twin)
+
+    async def _load_files(self) -> list[ContentDetail]:
+        if self._twin is None:
+            return []
+        return await twin_contents.open_listed(self._visit, self._twin, files=True)
 
     async def _load_history(self) -> tuple[list[sentences.Update], str | None]:
         updates, older = await self._visit.ask(_history, self._id, self._slider.at_us, self._older)

@@ -21,11 +21,9 @@ from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.access_rules import Effect, Rule
 from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin
 
 _VALUES_MAX: Final = 100
-_FILES_MAX: Final = 50
 _JSON_MAX: Final = 2_000
 _LINKS_MAX: Final = 10
 _NAMED_MAX: Final = 4
@@ -38,28 +36,19 @@ def without_height(twin: TwinDetail) -> TwinDetail:
     return replace(twin, height=0, policy=replace(twin.policy, height=0))
 
 
-def listed_contents(visit: Visit, twin: TwinDetail) -> list[Content]:
-    """Returns the private values and the files that match the search, as many as a page lists."""
-    wanted = visit.parameter("values").lower()
-    matching = [each for each in twin.contents if wanted in each.path.lower()]
-    private = [each for each in matching if not is_file(each.path)]
-    return private[:_VALUES_MAX] + [each for each in matching if is_file(each.path)][:_FILES_MAX]
-
-
 def values(
     visit: Visit, twin: TwinDetail, opened: Sequence[ContentDetail], charted: Collection[str]
 ) -> None:
-    """Adds the values, each with its author, both clocks and Verify; then the files."""
+    """Adds the values, each with its author, both clocks and Verify. `opened` are private ones."""
     wanted = visit.parameter("values")
-    files = [each for each in opened if is_file(each.record.path)]
     file_count = sum(is_file(each.path) for each in twin.contents)
     every: dict[str, Value | ContentDetail] = {**twin.values}
-    every |= {each.record.path: each for each in opened if not is_file(each.record.path)}
+    every |= {each.record.path: each for each in opened}
     keys = sorted(every, key=lambda key: (not is_series(key), key))
     matching = [every[key] for key in keys if wanted.lower() in key.lower()]
     total = len(twin.values) + len(twin.contents)
     with elements.card("Values", "you may read only some" if twin.partial else ""):
-        if wanted or total - file_count > _VALUES_MAX or file_count > _FILES_MAX:
+        if wanted or total - file_count > _VALUES_MAX or file_count > twin_contents.LISTED_MAX:
             with elements.form(f"/twins/{twin.id}"):
                 elements.field(f"Search among {total:,}", "values", wanted, "search")
         if matching:
@@ -71,7 +60,6 @@ def values(
                         _private_row(visit, cell, each)
         else:
             elements.empty("It has no values that you may read.")
-    twin_contents.files(visit, files, file_count)
 
 
 def _public_row(

@@ -6,16 +6,19 @@ from typing import Final
 
 from twinledger.client.records.content import HolderState, HolderStatus
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import contents
+from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.web.headers import PDF, PICTURES
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.content.records import Content
 
+LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6
 _PICTURE_BYTES_MAX: Final = 8 << 20
 """A larger picture is loaded only at a click."""
@@ -35,6 +38,17 @@ _STATES: Final[dict[HolderState, tuple[str, Tone]]] = {
     HolderState.UNKNOWN: ("does not answer", "attention"),
     HolderState.LEFT: ("has left the consortium", "attention"),
 }
+
+
+async def open_listed(visit: Visit, twin: TwinDetail, *, files: bool) -> list[ContentDetail]:
+    """Returns the first of the files, or of the private values, that match the page's search."""
+    wanted = visit.parameter("values").lower()
+    listed = [
+        each
+        for each in twin.contents
+        if is_file(each.path) == files and wanted in each.path.lower()
+    ]
+    return await contents.open_all(visit.mirror, visit.identity, listed[:LISTED_MAX])
 
 
 def refusal_text(detail: ContentDetail) -> str:
@@ -99,11 +113,11 @@ def _draw_holders(holders: Sequence[HolderStatus]) -> None:
             elements.badge(*_STATES[holder.state])
 
 
-def files(visit: Visit, details: Sequence[ContentDetail], total: int) -> None:
+def files(visit: Visit, details: Sequence[ContentDetail]) -> None:
     """Adds the card of files, if there are any. The first pictures are shown at once."""
     if not details:
         return
-    aside = f"{len(details)} of {total:,}; search for others" if total > len(details) else ""
+    aside = f"the first {LISTED_MAX}; search for others" if len(details) == LISTED_MAX else ""
     previews = [each for each in details if _is_small_picture(each)][:_PREVIEWS_MAX]
     with elements.card("Files", aside):
         for detail in details:
