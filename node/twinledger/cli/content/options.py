@@ -5,19 +5,13 @@ import click
 from twinledger.cli.shell.options import Command
 
 
-def _check_readers(
-    _ctx: click.Context, _parameter: click.Parameter, texts: tuple[str, ...]
-) -> tuple[str, ...]:
+def checked_readers(texts: tuple[str, ...]) -> tuple[str, ...]:
+    """Returns readers as they were typed; suggests the form of one that is a bare name."""
     for text in texts:
         if not text.startswith(("member:", "identity:", "everyone")):
             kind = "identity" if "/" in text else "member"
-            raise click.BadParameter(f"{text!r} is not a reader; did you mean {kind}:{text}?")
+            raise click.UsageError(f"{text!r} is not a reader; did you mean {kind}:{text}?")
     return texts
-
-
-readers_argument = click.argument(
-    "readers", nargs=-1, required=True, callback=_check_readers, metavar="READER..."
-)
 
 
 def holder_options(command: Command) -> Command:
@@ -26,7 +20,7 @@ def holder_options(command: Command) -> Command:
         "--for",
         "readers",
         multiple=True,
-        callback=_check_readers,
+        callback=lambda _ctx, _option, texts: checked_readers(texts),
         metavar="READER",
         help="Keep it private, for your member and this reader: member:NAME, member:NAME:ROLE or"
         " identity:MEMBER/NAME. Repeat it for more. Default: the readers that it has.",

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.content.options import readers_argument
+from twinledger.cli.content.options import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
@@ -31,6 +31,7 @@ _NOT_TAKEN_BACK: Final = (
 )
 _TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
+_READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
 def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
@@ -55,7 +56,7 @@ def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
 )
 @_TWIN
 @_NAME
-@readers_argument
+@_READERS
 @_changes_content
 def share(
     twin_id: str,
@@ -72,7 +73,7 @@ def share(
     """
 
     async def work(ledger: Ledger) -> None:
-        result = await ledger.content.share(twin_id, name, readers, **sending)
+        result = await ledger.content.share(twin_id, name, checked_readers(readers), **sending)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
         shared = f"Shared {', '.join(map(content_name, paths))}."
@@ -87,7 +88,7 @@ def share(
 )
 @_TWIN
 @_NAME
-@readers_argument
+@_READERS
 @_changes_content
 def unshare(
     twin_id: str,
@@ -103,7 +104,7 @@ def unshare(
     taken back.
     """
     result = connection.run(
-        lambda ledger: ledger.content.unshare(twin_id, name, readers, **sending)
+        lambda ledger: ledger.content.unshare(twin_id, name, checked_readers(readers), **sending)
     )
     notes = [f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, [_NOT_TAKEN_BACK], as_json=as_json, notes=notes)
