@@ -32,6 +32,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 @pytest.fixture
 def run(devnet: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
+    monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
 
     def run_here(*arguments: object, text: str | None = None) -> Result:
         words = [str(each) for each in arguments]

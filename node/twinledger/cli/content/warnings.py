@@ -93,8 +93,9 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
                     if change.member in holders:
                         name = f"{content_name(content.path)} of {twin.id}"
                         (shared if len(holders) > 1 else alone).append(name)
-    except (LedgerError, TimeoutError):
-        unchecked.append(f"not every twin was checked for content that {change.member} holds.")
+    except (LedgerError, TimeoutError) as error:
+        reason = error.code if isinstance(error, LedgerError) else "it took too long"
+        unchecked.append(f"not every twin was checked for what {change.member} holds: {reason}.")
     return [*_held_warnings(change.member, alone, shared), *unchecked]
 
 
