@@ -2,10 +2,12 @@
 
 Nothing is stored before it is checked: the header against the reference, each chunk against the
 header. So a holder that lies or falls silent costs only time, and the next one continues where it
-stopped. It is asked last from then on, until another fails.
+stopped. It is asked last from then on, until another fails. So is one that sends slowly, and after
+a turn it must let the next one try.
 """
 
 import logging
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, nullcontext
 from dataclasses import dataclass, field
@@ -19,7 +21,6 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.content.channels import HolderChannels, Lane
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.permits import require_peer
-from twinledger.node.content.surveying import TwinPath
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Item
 from twinledger.twins.content.records import find_content, find_version
@@ -27,6 +28,11 @@ from twinledger.twins.content.rights import may_hold
 from twinledger.v1.content_service_pb2 import ReadContentRequest
 from twinledger.v1.holder_service_pb2 import FetchContentRequest, FetchContentResponse
 from twinledger.v1.peer_service_pb2 import PeerHello
+
+TURN_S: Final = 60.0
+"""How long a slow holder may send before the other holders, and other versions, have their turn."""
+_SLOW_S: Final = 1.0
+"""A holder is slow if it takes longer than this for each message, on average."""
 
 _LACKING: Final = frozenset(
     {Code.CONTENT_UNAVAILABLE, Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED}
@@ -60,6 +66,15 @@ class Copying:
     chunks: int = 0
     permitted_at: int = -1
     """The height at which this node last checked that it may hold the version."""
+    began_s: float = 0.0
+    """When the holder was asked, in its present turn."""
+    messages: int = 0
+    """The messages that it has sent since."""
+
+    @property
+    def slow(self) -> bool:
+        """Whether the holder has been slow in this turn."""
+        return self.messages > 0 and time.monotonic() - self.began_s > self.messages * _SLOW_S
 
 
 @dataclass(slots=True, kw_only=True)
@@ -69,8 +84,6 @@ class Fetcher:
     holdings: Holdings
     channels: HolderChannels
     hello: Callable[[], PeerHello]
-    review: Callable[[TwinPath], None]
-    """Called for a path of which this node may have stored something that it may not hold."""
     _liars: set[MemberName] = field(default_factory=set)
 
     async def fetch(self, reference: Reference, *, urgent: bool = False) -> None:
@@ -83,14 +96,18 @@ class Fetcher:
         holdings, reasons = self.holdings, dict[MemberName, Code]()
         listing = await holdings.run(reference.member, holdings.store.find, reference)
         if listing is not None and listing.complete and reference not in holdings.damaged:
-            return None
+            return
         others = await holdings.check(reference.member, partial(self._other_holders, reference))
         lane = Lane.FETCH_FILE if reference.is_file else Lane.FETCH_VALUE
         others.sort(key=lambda member: member != reference.member)  # the author's had it first
-        for source in self.channels.reliable_first(others):
+        waiting = self.channels.reliable_first(others)
+        while waiting:
+            source = waiting.pop(0)
             try:
                 async with nullcontext() if urgent else self.channels.lane(source, lane):
-                    return await self.copy(Copying(reference=reference, source=source))
+                    if await self._take_turn(Copying(reference=reference, source=source)):
+                        return
+                waiting.append(source)
             except SourceError as error:
                 reasons[source] = error.code
                 self.channels.failed(source)
@@ -103,6 +120,11 @@ class Fetcher:
             SourceError: the holder refused, stalled or lied.
             LedgerError: this node may not hold the version, or cannot store it.
         """
+        while not await self._take_turn(copying):
+            pass
+
+    async def _take_turn(self, copying: Copying) -> bool:
+        """Copies as `copy` does, but a slow holder's turn ends. Returns whether all is here."""
         holdings, reference = self.holdings, copying.reference
         async with holdings.writing(reference):
             await self._require_permit(copying)
@@ -110,9 +132,14 @@ class Fetcher:
             damaged = await self._damaged_chunks(item) if item is not None else []
             if item is None or damaged or copying.chunks < item.header.chunk_count:
                 item = await self._receive(copying, item, damaged)
+                if copying.slow:
+                    self.channels.failed(copying.source)
+                if item is None:
+                    return False
             await holdings.run(reference.member, item.finish)
             holdings.damaged.discard(reference)
             await self._require_permit(copying)
+            return True
 
     def _other_holders(self, reference: Reference, state: ChainReader) -> list[MemberName]:
         """Returns the other remaining members that may hold a version. Nobody else is asked."""
@@ -126,20 +153,17 @@ class Fetcher:
 
     async def _require_permit(self, copying: Copying) -> None:
         """Checks after every block that this member may still hold the version."""
-        holdings, reference = self.holdings, copying.reference
-        if copying.permitted_at == holdings.feed.height:
-            return
+        holdings = self.holdings
+        if copying.permitted_at != holdings.feed.height:
+            copying.permitted_at = holdings.feed.height
+            await holdings.check(copying.reference.member, partial(self._permit, copying))
 
-        def require(state: ChainReader) -> None:
-            require_peer(state, reference, holdings.member, copying.staged)
+    def _permit(self, copying: Copying, state: ChainReader) -> None:
+        require_peer(state, copying.reference, self.holdings.member, copying.staged)
 
-        stored, copying.permitted_at = copying.permitted_at >= 0, holdings.feed.height
-        try:
-            await holdings.check(reference.member, require)
-        except LedgerError:
-            if stored:
-                self.review(TwinPath.of(reference))
-            raise
+    def _begin(self, copying: Copying, header: bytes) -> Item:
+        permit = partial(self._permit, copying)
+        return self.holdings.begin(copying.reference, header, copying.staged, permit)
 
     def _resume(self, copying: Copying) -> Item | None:
         """Returns the item that an earlier attempt left, with its staging renewed. Blocks."""
@@ -150,7 +174,7 @@ class Fetcher:
             if error.code in (Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED):
                 return None
             raise
-        item = store.begin(copying.reference, header, copying.staged)
+        item = self._begin(copying, header)
         copying.chunks = item.chunks
         return item
 
@@ -162,7 +186,11 @@ class Fetcher:
         count = await run(party, lambda: item.chunks)
         return [index for index in range(count) if not await run(party, _is_intact, item, index)]
 
-    async def _receive(self, copying: Copying, item: Item | None, damaged: list[int]) -> Item:
+    async def _receive(
+        self, copying: Copying, item: Item | None, damaged: list[int]
+    ) -> Item | None:
+        """Returns the item with all its chunks; None if the holder's turn has ended before."""
+        copying.began_s, copying.messages = time.monotonic(), 0
         holdings, reference = self.holdings, copying.reference
         first = damaged[0] if damaged else copying.chunks
         read = ReadContentRequest(
@@ -173,10 +201,11 @@ class Fetcher:
         async with aclosing(stream) as parts:
             header = await self._next(copying, parts, "header")
             if item is None:
-                begin = holdings.store.begin
-                item = await self._store(copying, begin, reference, header, copying.staged)
+                item = await self._store(copying, self._begin, copying, header)
             count, had, to_mend = item.header.chunk_count, copying.chunks, set(damaged)
             for index in range(first, damaged[-1] + 1 if damaged and had == count else count):
+                if index > first and copying.slow and time.monotonic() - copying.began_s > TURN_S:
+                    return None
                 chunk = await self._next(copying, parts, "chunk")
                 if index >= had or index in to_mend:
                     write = item.append if index >= had else item.repair
@@ -194,6 +223,7 @@ class Fetcher:
             raise SourceError(error.code, error.detail) from None
         if part is None or part.WhichOneof("part") != kind:
             raise self._lie(copying.source)
+        copying.messages += 1
         return part.header if kind == "header" else part.chunk
 
     async def _store(

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
 from weakref import WeakValueDictionary
 
-from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.calls.intake import CallSender
@@ -166,6 +166,12 @@ class Holdings:
                 await self.fresh()
                 fresh_s = clock()
             yield await self._read(party, reference, permit, partial(item.read, index))
+
+    def begin(
+        self, reference: Reference, header: bytes, staged: Staged | None, permit: Permit
+    ) -> Item:
+        """Begins or resumes an item, in a thread, if the state of that very moment permits it."""
+        return self.store.begin(reference, header, staged, partial(self._on_state, permit))
 
     def complete_item(self, reference: Reference) -> Item:
         """Opens a version, in a thread. Raises CONTENT_UNAVAILABLE unless all of it is here."""

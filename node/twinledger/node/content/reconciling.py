@@ -40,7 +40,7 @@ from twinledger.twins.content.records import (
     split_content_key,
 )
 from twinledger.twins.content.rights import may_hold
-from twinledger.twins.state_kinds import HELD
+from twinledger.twins.reading import find_twin
 
 PASS_EVERY_S: Final = 900.0
 _PASS_PAUSE_S: Final = 5.0
@@ -60,6 +60,7 @@ _ALL_PATHS: Final = "/all"
 """The parties of the work that is charged to no member. No member has such a name."""
 
 Element = TypeVar("Element")
+Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,10 +110,6 @@ class Reconciler:
                 self._pass_due.set()
             self._wake.set()
 
-    def review(self, path: TwinPath) -> None:
-        """Has a path compared with the state soon."""
-        self._reviews.add(_BLOCKS, path)
-
     async def tidy(self, path: TwinPath, party: str) -> Survey:
         """Destroys what must go at a path, if it can, and has what is missing fetched.
 
@@ -121,11 +118,14 @@ class Reconciler:
         """
         now_us = self._holdings.clock.now_us()
         survey = await self._survey(path, party, now_us)
-        failed = await self._destroy(survey.erased, party)
-        if survey.unwanted and await succeeds(self._confirm_fresh()):
-            fresh = await self._survey(path, party, now_us, survey.unwanted)
-            failed += await self._destroy(fresh.erased + fresh.unwanted, party)
-        if not survey.tidy:
+        failed, again = 0, True
+        while again and not survey.tidy:
+            due, failed = len(survey.erased), await self._destroy(survey.erased, party)
+            if survey.unwanted and await succeeds(self._confirm_fresh()):
+                fresh = await self._survey(path, party, now_us, survey.unwanted)
+                due += len(fresh.erased + fresh.unwanted)
+                failed += await self._destroy(fresh.erased + fresh.unwanted, party)
+            again = survey.full and due > failed
             survey = await self._survey(path, party, now_us)
         self._note_undestroyed(path, failed)
         if survey.content is not None and (survey.missing or path in self.shortfalls):
@@ -169,14 +169,17 @@ class Reconciler:
                     await self._pass_due.wait()
 
     async def _pass(self) -> None:
-        """Reviews every path that names this member, and every path in the store."""
+        """Reviews every path that concerns this member, and every other path in the store."""
         holdings, seen = self._holdings, None
-        named = await holdings.check(_ALL_PATHS, partial(_paths_of, holdings.member))
-        for path in named:
-            await self._review_in_turn(path)
+        after: bytes | None = b""
+        while after is not None:
+            after, paths = await self._in_share(_ALL_PATHS, partial(_page, holdings.member, after))
+            for path in paths:
+                await self._review_in_turn(path)
         async for item in self._in_batches(holdings.store.all_items()):
             previous, seen = seen, TwinPath.of(item.reference)
-            if seen != previous and seen not in named:
+            concerns = partial(_concerns, holdings.member, seen)
+            if seen != previous and not await holdings.check(_ALL_PATHS, concerns):
                 await self._review_in_turn(seen)
 
     async def _review_in_turn(self, path: TwinPath) -> None:
@@ -235,26 +238,42 @@ class Reconciler:
     async def _survey(
         self, path: TwinPath, party: str, now_us: int, items: list[Listing] | None = None
     ) -> Survey:
-        """Compares a path's items, or only these, with the newest state, in the party's share."""
-        holdings, took_s = self._holdings, 0.0
-        member, damaged = holdings.member, frozenset(holdings.damaged)
+        """Compares a path's items, or only these, with the newest state.
 
-        def survey() -> Survey:
+        The state is read before the items are listed. An item that is begun later was permitted
+        by that state or a newer one, so a tidy survey is a true confirmation.
+        """
+        holdings = self._holdings
+        damaged, store = frozenset(holdings.damaged), holdings.store
+
+        def survey(state: ChainReader) -> Survey:
+            lift_limits()  # or a path with enough versions could never be erased
+            return Survey.of(
+                state,
+                path,
+                store.items(*path) if items is None else items,
+                is_intact=lambda reference: reference not in damaged and store.has(reference),
+                member=holdings.member,
+                now_us=now_us,
+            )
+
+        return await self._in_share(party, survey)
+
+    async def _in_share(self, party: str, work: Callable[[ChainReader], Result]) -> Result:
+        """Calls a function with the newest state, in the party's share of the CPU."""
+        took_s = 0.0
+
+        def timed(state: ChainReader) -> Result:
             nonlocal took_s
             began_s = time.thread_time()
-            lift_limits()  # or a path with enough versions could never be erased
             try:
-                listed = holdings.store.items(*path) if items is None else items
-                with holdings.chain.snapshot() as state:
-                    return Survey.of(
-                        state, path, listed, damaged=damaged, member=member, now_us=now_us
-                    )
+                return work(state)
             finally:
                 took_s = time.thread_time() - began_s
 
         await self._shares.turn(NodeId(party), 0)
         try:
-            return await holdings.run(party, survey)
+            return await self._holdings.check(party, timed)
         finally:
             self._shares.take(NodeId(party), took_s)
 
@@ -329,11 +348,20 @@ def _fetching(member: str, path: str) -> str:
     return f"{'files' if is_file(path) else 'values'}/{member}"
 
 
-def _paths_of(member: str, state: ChainReader) -> set[TwinPath]:
-    """Returns the paths whose records name a member as a present or former holder."""
-    lift_limits()
-    prefix = f"{member}/".encode()
-    return {TwinPath(*split_content_key(prefix + key)) for key in state.scan_index(HELD, prefix)}
+def _page(member: str, after: bytes, state: ChainReader) -> tuple[bytes | None, list[TwinPath]]:
+    """Returns the last key of the next records, and those of their paths that concern a member."""
+    keys = [key for key, _ in islice(state.scan_after(CONTENTS, after), _BATCH)]
+    paths = [TwinPath(*split_content_key(key)) for key in keys]
+    return keys[-1] if keys else None, [path for path in paths if _concerns(member, path, state)]
+
+
+def _concerns(member: str, path: TwinPath, state: ChainReader) -> bool:
+    """Returns whether a member holds or held a path, or collects confirmations as its owner."""
+    content = find_content(state, *path)
+    if content is None or content.holder(member) is not None:
+        return content is not None
+    twin = find_twin(state, path.twin_id) if any(each.asked for each in content.holders) else None
+    return twin is not None and twin.owner == member
 
 
 def _terms(content: Content) -> object:

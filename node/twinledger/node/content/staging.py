@@ -67,17 +67,12 @@ class Staging:
         holdings, reference = self.holdings, self.staged.reference
         await holdings.fresh()
         copies = _copies(copies, await holdings.check(self.caller.sender, self._permit))
-        try:
-            item = await holdings.run(
-                self.caller.sender, holdings.store.begin, reference, header, self.staged
-            )
-            async with aclosing(self._receiving(item, requests)) as progress:
-                async for response in progress:
-                    yield response
-        finally:
-            # An erasure may have been executed between the check and the first write.
-            if holdings.feed.height != self._checked_height:
-                self.transfers.review(reference.twin_id, reference.path)
+        item = await holdings.run(
+            self.caller.sender, holdings.begin, reference, header, self.staged, self._permit
+        )
+        async with aclosing(self._receiving(item, requests)) as progress:
+            async for response in progress:
+                yield response
         yield pb.StageContentResponse(chunks=self._chunks, holders=[holdings.member])
         if copies > 1:
             async with aclosing(self.transfers.replicate(self.staged, copies)) as progress:

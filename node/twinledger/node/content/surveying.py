@@ -6,7 +6,7 @@ any state, because nothing revokes it. Everything else counts once the state is 
 """
 
 import heapq
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
@@ -27,6 +27,8 @@ from twinledger.twins.content.rights import may_hold
 
 MISSING_MAX: Final = 4096
 """How many of a path's missing versions a survey names. The older ones follow afterwards."""
+DUE_MAX: Final = 16_384
+"""How many items to destroy a survey names, of either kind. The next survey names the others."""
 EXPIRY_MARGIN_US: Final = 60_000_000
 """A transaction that was ordered just before its staging expired may be committed just after."""
 
@@ -56,7 +58,7 @@ class Fate(Enum):
 def fate_of(
     state: StateView, content: Content | None, item: Listing, member: str, now_us: int
 ) -> Fate:
-    """Returns the verdict on an item that was listed before `state` and `now_us` were read."""
+    """Returns the verdict on an item. UNWANTED holds only if it was listed before `state`."""
     version, staged = find_version(state, item.reference), item.staged
     if content is not None and version is not None:
         if version.number < content.erased_through:
@@ -99,19 +101,24 @@ class Survey:
         cls,
         state: ChainReader,
         path: TwinPath,
-        items: Collection[Listing],
+        items: Iterable[Listing],
         *,
-        damaged: Collection[Reference],
+        is_intact: Callable[[Reference], bool],
         member: str,
         now_us: int,
     ) -> "Survey":
-        """Compares a path's items with a state that was read after they were listed."""
+        """Compares a path's items with a state, one at a time."""
         content = find_content(state, *path)
-        fates = [(item, fate_of(state, content, item, member, now_us)) for item in items]
-        intact = {item.reference for item in items if item.complete} - set(damaged)
+        due: dict[Fate, list[Listing]] = {Fate.ERASED: [], Fate.UNWANTED: []}
+        for item in items:
+            fate = fate_of(state, content, item, member, now_us)
+            if fate is not Fate.KEEP and len(due[fate]) < DUE_MAX:
+                due[fate].append(item)
+            if len(due[Fate.ERASED]) == DUE_MAX:
+                break
         holds, count, newest = 0, 0, list[tuple[int, Reference]]()
         for number, reference in _due_versions(state, content, member) if content else ():
-            if reference in intact:
+            if is_intact(reference):
                 holds = max(holds, number)
             else:
                 count += 1
@@ -123,9 +130,14 @@ class Survey:
             holds=holds,
             missing=[reference for _, reference in sorted(newest, reverse=True)],
             missing_count=count,
-            erased=[item for item, fate in fates if fate is Fate.ERASED],
-            unwanted=[item for item, fate in fates if fate is Fate.UNWANTED],
+            erased=due[Fate.ERASED],
+            unwanted=due[Fate.UNWANTED],
         )
+
+    @property
+    def full(self) -> bool:
+        """Whether there may be more to destroy than it names."""
+        return DUE_MAX in (len(self.erased), len(self.unwanted))
 
     @property
     def tidy(self) -> bool:

@@ -40,12 +40,7 @@ class Transfers:
         """Builds the parts. They reach no other node before `follow`."""
         self._holdings, self._hello = holdings, resources.hello
         self._channels = channels = HolderChannels(lambda: load_consortium(holdings.chain.newest))
-        self.fetcher = Fetcher(
-            holdings=holdings,
-            channels=channels,
-            hello=resources.hello,
-            review=lambda path: self.review(*path),
-        )
+        self.fetcher = Fetcher(holdings=holdings, channels=channels, hello=resources.hello)
         self.reconciler: Reconciler = Reconciler(
             holdings,
             self.fetcher,
@@ -76,10 +71,6 @@ class Transfers:
     def executed(self, written: Collection[bytes]) -> None:
         """Notes the state keys that a block wrote."""
         self.reconciler.executed(written)
-
-    def review(self, twin_id: TwinId, path: str) -> None:
-        """Has a path compared with the state soon: it may have an item that must go."""
-        self.reconciler.review(TwinPath(twin_id, path))
 
     async def replicate(
         self, staged: Staged, copies: int

@@ -3,7 +3,7 @@
     KEYS/CHAIN/xx/PATH/ITEM.key        label, key
     CONTENT/CHAIN/xx/PATH/ITEM.part    label, encrypted header, the first encrypted chunks
     CONTENT/CHAIN/xx/PATH/ITEM.item    the same, once it is complete and synced
-    CONTENT/CHAIN/xx/PATH/ITEM.staged  the staging, until the version is known to be on the ledger
+    CONTENT/CHAIN/xx/PATH/ITEM.staged  the staging, if it came before its transaction
 
 PATH is a hash of twin and path, xx its beginning, and ITEM a hash of the reference. Both folders
 label an item, so that an erasure finds what is left of it when the other folder was lost.
@@ -119,6 +119,11 @@ class ItemFiles:
         """The file of the staging."""
         return self.folder / f"{self.name}.staged"
 
+    @property
+    def finished(self) -> bool:
+        """Whether all bytes and the key are there."""
+        return paths.exists(self.complete) and paths.exists(self.key)
+
     def read_label(self) -> Label | None:
         """Returns the label from the first file that has it intact."""
         for path in (self.key, self.complete, self.partial):
@@ -153,11 +158,23 @@ def make_folder(folder: Path) -> None:
 
 def names_in(*folders: Path) -> list[str]:
     """Returns the sorted names, without endings, in any of some folders, which need not exist."""
-    names = set[str]()
-    for folder in folders:
-        with suppress(FileNotFoundError, NotADirectoryError), os.scandir(folder) as entries:
-            names.update(entry.name.partition(".")[0] for entry in entries)
-    return sorted(names - {""})
+    return sorted({name.partition(".")[0] for folder in folders for name in _entries(folder)})
+
+
+def items_in(folder: Path, keys_folder: Path) -> Iterator[ItemFiles]:
+    """Yields each item with a file in the folders of a path, without holding all their names."""
+    for name in _entries(keys_folder):
+        yield ItemFiles(folder, keys_folder, name.partition(".")[0])
+    for name in _entries(folder):
+        files = ItemFiles(folder, keys_folder, name.partition(".")[0])
+        in_order = (files.key, files.complete, files.partial, files.staged)
+        if next((each.name for each in in_order if paths.exists(each)), name) == name:
+            yield files
+
+
+def _entries(folder: Path) -> Iterator[str]:
+    with suppress(FileNotFoundError, NotADirectoryError), os.scandir(folder) as entries:
+        yield from (entry.name for entry in entries if not entry.name.startswith("."))
 
 
 def _remove(folder: Path, *files: Path) -> None:

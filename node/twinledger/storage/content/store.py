@@ -1,13 +1,12 @@
 """All content that a node holds, and the statements of other holders that it keeps."""
 
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import durable, paths
+from twinledger.files import durable
 from twinledger.ledger.content.header import open_header
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError
@@ -16,6 +15,7 @@ from twinledger.storage.content.files import (
     Label,
     as_content_error,
     hashed_name,
+    items_in,
     make_folder,
     names_in,
     read_record,
@@ -29,6 +29,8 @@ from twinledger.v1 import content_pb2
 __all__ = ["ContentStore", "Item", "Listing"]
 
 _GROUPS: Final = tuple(f"{number:02x}" for number in range(256))
+_COUNTING_S: Final = 1.0
+"""How long a thread waits for another that counts the items. Erasures need the threads too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +39,7 @@ class Listing:
 
     Attributes:
         reference: Which version it is.
-        staged: Its staging; None if it was fetched as a version of the ledger, or settled.
+        staged: Its staging; None if it was fetched as a version of the ledger.
         complete: Whether it was finished and has its key. Only reading it shows damage.
     """
 
@@ -73,24 +75,38 @@ class ContentStore:
         self._folder = folder / chain_id.hex()[:16]
         self._keys_folder = keys_folder / chain_id.hex()[:16]
         self._margin = Margin(min_free_bytes, free)
-        self._quotas = Quotas(quota_bytes, quotas or {}, self._labels)
+        self._quotas = Quotas(quota_bytes, quotas or {})
+        self._counting = threading.Lock()
+        self._counted = False
         self._locks = {group: threading.RLock() for group in _GROUPS}
         """One for all paths of a group. The lock of the quotas is taken after it, never before."""
 
     # Writing and reading.
 
-    def begin(self, reference: Reference, raw_header: bytes, staged: Staged | None = None) -> Item:
+    def begin(
+        self,
+        reference: Reference,
+        raw_header: bytes,
+        staged: Staged | None = None,
+        permit: Callable[[], object] = lambda: None,
+    ) -> Item:
         """Returns the item for a header: a new one, or the one that an earlier call left.
 
         An item whose key or header is damaged starts afresh. `staged` replaces an earlier staging,
         but never makes staged content of a version that is on the ledger.
 
+        `permit` may refuse by raising. A listing that starts after it was called has the item, so
+        nothing that was allowed just before an erasure can appear after it.
+
         Raises:
-            LedgerError: CONTENT_MISMATCH, BAD_CONTENT; CONTENT_QUOTA, CONTENT_DISK_FULL.
+            LedgerError: CONTENT_MISMATCH, BAD_CONTENT; CONTENT_QUOTA, CONTENT_DISK_FULL;
+                OVERLOADED while another thread counts the items.
         """
         header = open_header(self._chain_id, reference, raw_header)
         files = self._files(reference)
+        self._count()
         with self._lock(files), as_content_error("write content"):
+            permit()
             item = self._open_intact(reference)
             if item is None:
                 self._destroy(files)
@@ -115,17 +131,10 @@ class ContentStore:
                 raise LedgerError(Code.CONTENT_NOT_FOUND, "the node does not have it")
             return Item(files, label, self._lock(files), self._margin)
 
-    def settle(self, reference: Reference) -> None:
-        """Forgets an item's staging, because its version is on the ledger."""
-        files = self._files(reference)
-        with self._lock(files), as_content_error("write content"), suppress(FileNotFoundError):
-            files.staged.unlink()
-            durable.sync_directory(files.folder)
-
     def destroy(self, reference: Reference, *, if_staged: Staged | None = None) -> bool:
         """Destroys an item's key and then its bytes; returns whether there was an item.
 
-        With `if_staged` it spares an item that was staged anew or settled since it was listed.
+        With `if_staged` it spares an item that was staged anew since it was listed.
         """
         files = self._files(reference)
         with self._lock(files), as_content_error("destroy content"):
@@ -145,6 +154,7 @@ class ContentStore:
         self, files: ItemFiles, label: Label, raw_header: bytes, staged: Staged | None
     ) -> None:
         self._margin.require(self._folder, label.room_bytes)
+        self._margin.require(self._keys_folder, room_for(0), keys=True)
         self._quotas.reserve(label)
         try:
             make_folder(files.folder)
@@ -153,18 +163,15 @@ class ContentStore:
                 _write_staged(files, staged)
             create_item(files, label, raw_header)
         except OSError:
-            self._quotas.release(label)
+            self._quotas.release(_group(files), label)
             files.destroy()
             raise
 
     def _destroy(self, files: ItemFiles) -> bool:
         label = files.read_label()
-        if label is not None:
-            with suppress(OSError):  # a folder that cannot be counted must not prevent an erasure
-                self._quotas.usage()
         files.destroy()
         if label is not None:
-            self._quotas.release(label)
+            self._quotas.release(_group(files), label)
         return label is not None
 
     # Listing.
@@ -175,41 +182,45 @@ class ContentStore:
         with self._lock(files), as_content_error("list content"):
             return _listing(files)
 
-    def items(self, twin_id: str, path: str) -> list[Listing]:
-        """Returns the items of a path. Destroys its files that belong to no item any more."""
+    def has(self, reference: Reference) -> bool:
+        """Returns whether an item is finished and has its key. It opens no file."""
+        with as_content_error("list content"):
+            return self._files(reference).finished
+
+    def items(self, twin_id: str, path: str) -> Iterator[Listing]:
+        """Yields the items of a path. Destroys its files that belong to no item any more."""
         return self._listings(hashed_name(twin_id, path), tidy=True)
 
     def all_items(self, *, tidy: bool = True) -> Iterator[Listing]:
         """Yields all items, path by path. Without `tidy` it changes nothing."""
         with as_content_error("list content"):
-            for path_name in self._path_names():
-                yield from self._listings(path_name, tidy=tidy)
+            for group in _GROUPS:
+                for path_name in self._path_names(group):
+                    yield from self._listings(path_name, tidy=tidy)
 
-    def _listings(self, path_name: str, *, tidy: bool) -> list[Listing]:
-        listings = []
-        with self._locks[path_name[:2]], as_content_error("list content"):
-            for files in self._files_of_path(path_name):
-                if listing := _listing(files):
-                    listings.append(listing)
-                elif tidy:  # left by a crash or by damage; no erasure could find it
-                    files.destroy()
-        return listings
+    def _listings(self, path_name: str, *, tidy: bool) -> Iterator[Listing]:
+        """Takes the lock for one item at a time, since a path may have very many."""
+        lock = self._locks[path_name[:2]]
+        with lock:
+            pass  # an item that is being begun has its files afterwards
+        with as_content_error("list content"):
+            for files in items_in(*self._folders(path_name)):
+                with lock:
+                    listing = _listing(files)
+                    if listing is None and tidy:  # left by a crash; no erasure could find it
+                        files.destroy()
+                if listing is not None:
+                    yield listing
 
-    def _labels(self) -> Iterator[Label]:
-        for path_name in self._path_names():
-            for files in self._files_of_path(path_name):
+    def _labels(self, group: str) -> Iterator[Label]:
+        for path_name in self._path_names(group):
+            for files in items_in(*self._folders(path_name)):
                 if label := files.read_label():
                     yield label
 
-    def _path_names(self) -> Iterator[str]:
-        for group in names_in(self._folder, self._keys_folder):
-            if group in self._locks:
-                names = names_in(self._folder / group, self._keys_folder / group)
-                yield from (name for name in names if name.startswith(group))
-
-    def _files_of_path(self, path_name: str) -> list[ItemFiles]:
-        folders = self._folders(path_name)
-        return [ItemFiles(*folders, name) for name in names_in(*folders)]
+    def _path_names(self, group: str) -> list[str]:
+        names = names_in(self._folder / group, self._keys_folder / group)
+        return [name for name in names if name.startswith(group)]
 
     def _files(self, reference: Reference) -> ItemFiles:
         folders = self._folders(hashed_name(reference.twin_id, reference.path))
@@ -220,24 +231,33 @@ class ContentStore:
         return self._folder / below, self._keys_folder / below
 
     def _lock(self, files: ItemFiles) -> threading.RLock:
-        return self._locks[files.folder.name[:2]]
+        return self._locks[_group(files)]
 
     # Room.
 
     def usage(self) -> dict[str, int]:
         """Returns the bytes that count against each member's quota. The first call counts them."""
-        with as_content_error("list content"):
-            return self._quotas.usage()
+        self._count()
+        return self._quotas.usage()
+
+    def _count(self) -> None:
+        """Counts all items, once. Those of the other groups can be used and destroyed meanwhile."""
+        if self._counted:
+            return
+        if not self._counting.acquire(timeout=_COUNTING_S):
+            raise LedgerError(Code.OVERLOADED, "it has started, and still counts its content")
+        try:
+            with as_content_error("list content"):
+                for group, lock in self._locks.items():
+                    with lock:
+                        self._quotas.count(group, self._labels(group))
+            self._counted = True
+        finally:
+            self._counting.release()
 
     def quota_of(self, member: str) -> int:
         """Returns the most bytes that this node keeps for the authors of a member."""
         return self._quotas.of(member)
-
-    @property
-    def low(self) -> bool:
-        """Whether the disk has too little free space for any more content."""
-        with as_content_error("measure its disk"):
-            return not self._margin.allows(self._folder, room_for(0))
 
     # Statements.
 
@@ -249,6 +269,7 @@ class ContentStore:
         message = content_pb2.HolderStatement(body=body, signature=signature)
         record = seal_record(f"{member}\n".encode() + message.SerializeToString())
         with self._locks[folder.name[:2]], as_content_error("keep a statement"):
+            self._margin.require(folder, room_for(0))
             make_folder(folder)
             durable.replace(folder / hashed_name(member), record, sole_writer=True)
 
@@ -268,12 +289,15 @@ class ContentStore:
         return self._folder / "statements" / path_name[:2] / path_name
 
 
+def _group(files: ItemFiles) -> str:
+    return files.folder.name[:2]
+
+
 def _listing(files: ItemFiles) -> Listing | None:
     label = files.read_label()
     if label is None:
         return None
-    complete = paths.exists(files.complete) and paths.exists(files.key)
-    return Listing(label.reference, _read_staged(files), complete)
+    return Listing(label.reference, _read_staged(files), files.finished)
 
 
 def _read_staged(files: ItemFiles) -> Staged | None:

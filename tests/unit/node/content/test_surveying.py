@@ -41,7 +41,10 @@ def survey(chain: Chain, *items: Listing, now_us: int = 0, damaged: Any = ()) ->
     """Returns the survey of the maker's node."""
     state: Any = chain.state
     state.applied_height = 0
-    return Survey.of(state, PRICE, items, damaged=damaged, member="maker", now_us=now_us)
+    intact = {item.reference for item in items if item.complete} - set(damaged)
+    return Survey.of(
+        state, PRICE, iter(items), is_intact=intact.__contains__, member="maker", now_us=now_us
+    )
 
 
 def test_a_staging_goes_only_after_it_expired_and_never_once_it_is_committed(chain):
@@ -74,6 +77,16 @@ def test_a_member_that_was_removed_and_added_again_keeps_only_the_newest_version
     assert chain.submit(op.share_content(*PRICE, add=MAKER)).committed
     assert survey(chain, old, new).unwanted == [old]
     assert survey(chain).missing == [new.reference]
+
+
+def test_a_survey_names_only_so_many_items_and_unwanted_ones_hide_no_erased_one(chain, monkeypatch):
+    monkeypatch.setattr(surveying, "DUE_MAX", 2)
+    erased = [put(chain) for _ in range(3)]
+    assert chain.submit(op.erase_content(*PRICE)).committed
+    unknown = [Listing(staged().reference, None, complete=True) for _ in range(3)]
+    result = survey(chain, *unknown, *erased)
+    assert (result.erased, result.unwanted, result.full) == (erased[:2], unknown[:2], True)
+    assert not survey(chain, erased[0]).full
 
 
 def test_absent_partial_and_damaged_versions_are_missing_the_newest_first(chain, monkeypatch):

@@ -3,12 +3,14 @@
 import errno
 import os
 import shutil
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,11 +19,13 @@ from tests.unit.storage.content.items import CHAIN_ID, files_in, flip, sample
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.storage.content import store as store_module
+from twinledger.storage.content.files import ItemFiles
 from twinledger.storage.content.store import ContentStore, Listing
 
 LARGE = sample(b"a" * CHUNK_BYTES + b"b" * CHUNK_BYTES + b"the end")
 SMALL = sample()
-UNIT = 8 << 10
+UNIT = 20 << 10
 
 
 def store_in(folder: Path, **options: Any) -> ContentStore:
@@ -51,7 +55,7 @@ def test_content_reads_back_after_a_restart(tmp_path: Path, size: int) -> None:
 
 
 def test_a_store_without_content_makes_no_folder(store: ContentStore, tmp_path: Path) -> None:
-    assert (list(store.all_items()), store.usage(), store.low) == ([], {}, False)
+    assert (list(store.all_items()), store.usage()) == ([], {})
     assert not store.destroy(SMALL.reference)
     assert not any(tmp_path.iterdir())
 
@@ -190,12 +194,13 @@ def test_a_writer_cannot_continue_an_item_that_was_destroyed(store: ContentStore
     assert fresh.chunks == 0
 
 
-def test_expiry_spares_what_was_staged_anew_or_settled(store: ContentStore) -> None:
+def test_expiry_spares_what_was_staged_anew_or_fetched(store: ContentStore) -> None:
     SMALL.put(store, SMALL.staged(1))
     SMALL.put(store, SMALL.staged(2))
     assert not store.destroy(SMALL.reference, if_staged=SMALL.staged(1))
     assert store.find(SMALL.reference) == Listing(SMALL.reference, SMALL.staged(2), complete=True)
-    store.settle(SMALL.reference)
+    store.destroy(SMALL.reference)
+    SMALL.put(store)
     SMALL.put(store, SMALL.staged(3))
     assert store.find(SMALL.reference) == Listing(SMALL.reference, None, complete=True)
     other = sample()
@@ -222,7 +227,7 @@ def test_files_that_no_erasure_could_find_are_destroyed_when_listed(
     for path in files_in(tmp_path):
         flip(path, 20)
     assert (list(store.all_items(tidy=False)), len(files_in(tmp_path))) == ([], 2)
-    assert (store.items("pump-7", "file/manual.pdf"), files_in(tmp_path)) == ([], [])
+    assert (list(store.items("pump-7", "file/manual.pdf")), files_in(tmp_path)) == ([], [])
 
 
 def test_a_quota_counts_what_a_members_headers_announce_also_after_a_restart(
@@ -248,15 +253,82 @@ def test_content_leaves_a_margin_of_the_disk_free_and_resumes_when_there_is_room
     store = store_in(tmp_path, min_free_bytes=10 << 20, free=lambda _: free[0])
     with refused(Code.CONTENT_DISK_FULL):
         LARGE.put(store)
-    assert (store.low, store.usage()) == (False, {})
+    assert store.usage() == {}
     free[0] = 20 << 20
     item = store.begin(LARGE.reference, LARGE.header)
     free[0] = 10 << 20
     with refused(Code.CONTENT_DISK_FULL):
         item.append(0, LARGE.chunks[0])
-    assert store.low
+    with refused(Code.CONTENT_DISK_FULL):
+        store.keep_statement("pump-7", "file/manual.pdf", "maker", b"body", b"signature")
     free[0] = 20 << 20
     assert LARGE.put(store).complete
+
+
+def test_a_small_item_counts_all_the_blocks_that_it_takes(store: ContentStore, tmp_path) -> None:
+    SMALL.put(store, SMALL.staged())
+    files = files_in(tmp_path)
+    assert store.usage()["maker"] >= 4096 * len({*files, *(each.parent for each in files)})
+
+
+def test_keys_leave_the_margin_of_their_own_disk_free(tmp_path: Path) -> None:
+    (tmp_path / "keys").mkdir()
+    store = store_in(
+        tmp_path, min_free_bytes=1 << 20, free=lambda at: 1 << (20 if at.name == "keys" else 30)
+    )
+    with refused(Code.CONTENT_DISK_FULL):
+        SMALL.put(store)
+
+
+def test_content_leaves_inodes_for_the_chain(store: ContentStore, monkeypatch) -> None:
+    sizes = dict.fromkeys(("f_blocks", "f_bfree", "f_bavail", "f_frsize"), 1 << 20)
+    disk = SimpleNamespace(f_files=1000, f_favail=49, **sizes)
+    monkeypatch.setattr(os, "statvfs", lambda _: disk)
+    with refused(Code.CONTENT_DISK_FULL):
+        SMALL.put(store)
+    disk.f_files = disk.f_favail = 0  # a file system without a fixed number
+    assert SMALL.put(store).complete
+
+
+def test_a_listing_has_the_item_that_was_permitted_before_it_began(store: ContentStore) -> None:
+    with ThreadPoolExecutor(1) as thread:
+        listings = []
+
+        def permit() -> None:
+            listings.append(thread.submit(list, store.items("pump-7", "file/manual.pdf")))
+            with suppress(TimeoutError):
+                listings[0].result(0.05)
+
+        store.begin(SMALL.reference, SMALL.header, permit=permit)
+        assert [each.reference for each in listings[0].result()] == [SMALL.reference]
+
+
+def test_counting_the_items_after_a_start_delays_no_erasure_and_parks_no_thread(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    SMALL.put(store_in(tmp_path))
+    others = [sample(path=f"file/{name}") for name in "abcd"]
+    for each in others:
+        each.put(store_in(tmp_path))
+    store, read_label = store_in(tmp_path), ItemFiles.read_label
+    counting, go_on = threading.Event(), threading.Event()
+
+    def slowly(files: ItemFiles) -> object:
+        if files.name == ItemFiles.name_of(SMALL.reference):
+            counting.set()
+            assert go_on.wait(30)
+        return read_label(files)
+
+    monkeypatch.setattr(ItemFiles, "read_label", slowly)
+    monkeypatch.setattr(store_module, "_COUNTING_S", 0)
+    with ThreadPoolExecutor(1) as thread:
+        usage = thread.submit(store.usage)
+        assert counting.wait(30)
+        assert all(store.destroy(each.reference) for each in others)
+        with refused(Code.OVERLOADED):
+            others[0].put(store)
+        go_on.set()
+        assert usage.result() == {"maker": UNIT}
 
 
 class Killed(BaseException):
