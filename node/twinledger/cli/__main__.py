@@ -11,6 +11,8 @@ def main() -> None:
     # Silence gRPC's own logging, which would mix with a node's JSON lines and with our messages on
     # standard error. Its relevant failures reach us as errors anyway.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+    # Else pydantic reads the metadata of every installed package at each start of a node.
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     # At Python's own threshold a quarter of the start goes into collecting while modules load.
     gc.set_threshold(50_000)
     try:
