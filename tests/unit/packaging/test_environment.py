@@ -19,6 +19,7 @@ SCRIPTS = Path(__file__).resolve().parents[3] / "scripts"
 PYTHON = """#!/bin/sh
 case "$*" in
     *_base_executable*) echo "{version} $0" ;;
+    *base_prefix*) {of_the_distribution} ;;
     *sysconfig*) echo "{folder}/include" ;;
     "-c import ensurepip, venv") {ensurepip} ;;
     "-m venv "*)
@@ -69,9 +70,10 @@ class Checkout:
         path.write_text(text)
         path.chmod(0o755)
 
-    def have_python(self, version: str = "3.11", ensurepip: str = "exit 0") -> None:
+    def have_python(self, version: str = "3.11", **commands: str) -> None:
+        commands = {"ensurepip": "true", "of_the_distribution": "false", **commands}
         text = PYTHON.format(
-            version=version, ensurepip=ensurepip, folder=self.programs, python=sys.executable
+            version=version, folder=self.programs, python=sys.executable, **commands
         )
         self.write(f"python{version}", text)
 
@@ -255,6 +257,19 @@ def test_a_python_that_only_pyenv_has_is_used(checkout: Checkout) -> None:
     (checkout.programs / "python3.11").unlink()
     assert checkout.run()[0] == 0
     assert checkout.version() == "3.13"
+
+
+@pytest.mark.parametrize(("answer", "chosen"), [("true", "bin"), ("false", "earlier")])
+def test_the_distributions_python_is_preferred_to_one_earlier_on_the_path(
+    checkout: Checkout, tmp_path: Path, answer: str, chosen: str
+) -> None:
+    earlier = tmp_path / "earlier"
+    earlier.mkdir()
+    (checkout.programs / "python3.11").rename(earlier / "python3.11")
+    checkout.have_python(of_the_distribution=answer)
+    assert checkout.run(earlier)[0] == 0
+    base = (checkout.root / ".venv" / "base").read_text()
+    assert base == f"3.11 {tmp_path / chosen / 'python3.11'}\n"
 
 
 def test_an_environment_keeps_the_python_that_was_named_for_it(checkout: Checkout) -> None:
