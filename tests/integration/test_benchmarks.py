@@ -61,6 +61,13 @@ def test_a_terminated_benchmark_leaves_neither_nodes_nor_data(tmp_path):
 
 
 @pytest.mark.full
+def test_a_file_is_attached_and_fetched_beside_a_plain_copy():
+    outcome = CliRunner().invoke(main, ["content", "--megabytes=3"], catch_exceptions=False)
+    assert outcome.exit_code == 0, outcome.output
+    assert all(f"| {name} |" in outcome.output for name in ("plain copy", "attach", "fetch"))
+
+
+@pytest.mark.full
 def test_an_overload_is_followed_to_its_end(tmp_path):
     overload = results_of(tmp_path, "overload", "--seconds=4").overload
     assert overload is not None

@@ -113,6 +113,7 @@ async def measure(folder: Path, megabytes: int) -> Figures:
 async def _phase(
     name: str, step: Callable[[], Awaitable[object]], commits: Connection, nodes: dict[str, int]
 ) -> Phase:
+    click.echo(f"Measuring: {name}", err=True)
     commits.send(None)
     commits.recv()
     began_s, used_s = time.monotonic(), sum(map(cpu_seconds, nodes.values()))
