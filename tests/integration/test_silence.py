@@ -2,6 +2,8 @@
 
 An idle ledger keeps re-signing its newest head. No change that a member makes to its nodes, its
 keys or its seat may turn that head into one that a new client or a restarted node refuses.
+
+The short suite has cheaper forms of the long tests in ``walks/test_simulated.py``.
 """
 
 import asyncio
@@ -10,7 +12,6 @@ import secrets
 import shutil
 import time
 from collections.abc import Awaitable, Callable
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -134,11 +135,8 @@ async def lose_disk(membership: Membership, entry: NodeEntry) -> None:
         shutil.rmtree(devnet.layout.node_folder(entry) / part)
 
 
-async def every_change(membership: Membership, *, short: bool) -> None:
-    """Makes each kind of change of the witnesses once, with an idle period after each.
-
-    The short form only changes a key and admits a member.
-    """
+async def every_change(membership: Membership) -> None:
+    """Makes each kind of change of the witnesses once, with an idle period after each."""
     await membership.ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]))
     first, second, third, fourth = membership.devnet.layout.nodes
 
@@ -150,8 +148,6 @@ async def every_change(membership: Membership, *, short: bool) -> None:
     await left_alone(first)
     await membership.voting(await membership.admit("insurer"))
     await left_alone(first)
-    if short:
-        return
     await rotate_admin(membership, second.member)
     await left_alone(second)
     await lose_disk(membership, fourth)
@@ -163,11 +159,9 @@ async def every_change(membership: Membership, *, short: bool) -> None:
     membership.end(gone)
 
 
-@pytest.mark.parametrize("short", [True, pytest.param(False, marks=pytest.mark.full)])
-def test_a_ledger_that_is_left_alone_after_any_change_serves_new_clients_and_restarts(
-    tmp_path, short
-):
-    lived(tmp_path, 4, partial(every_change, short=short))
+@pytest.mark.full
+def test_a_ledger_that_is_left_alone_after_any_change_serves_new_clients_and_restarts(tmp_path):
+    lived(tmp_path, 4, every_change)
 
 
 async def two_disks_of_five(membership: Membership) -> None:
@@ -239,6 +233,7 @@ async def one_of_two(membership: Membership) -> None:
     await check_serves(membership, new)
 
 
+@pytest.mark.full
 def test_a_consortium_of_two_replaces_a_node(tmp_path):
     lived(tmp_path, 2, one_of_two)
 

@@ -1,16 +1,19 @@
 """After any sequence of ordinary operations everybody is served by every node."""
 
+import asyncio
 from functools import partial
 
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.walks.simulated import FOUNDERS, simulated
+from tests.walks.simulated import FOUNDERS, SimulatedWorld, simulated
 from tests.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
 
 TOGETHER = 10
 """The number of walks in one test."""
 ONE_OF_EACH = [Step(kind, which=2, amount=3) for kind in Kind]
+IDLE_S = 25
+"""Long enough for every node to sign its newest head twice more."""
 
 
 def world_of(seed: int) -> NewWorld:
@@ -26,6 +29,33 @@ def test_one_operation_of_each_kind_disturbs_nobody(founders: int, round_trip_s:
     walked = walk(partial(simulated, founders, round_trip_s), ONE_OF_EACH)
     assert walked.failure is None, str(walked)
     assert list(walked.steps) == ONE_OF_EACH
+
+
+def idle_restart_and_check(world: SimulatedWorld) -> None:
+    """Writes nothing for a while, kills and starts a node, and checks that all nodes serve."""
+    world.run(asyncio.sleep(IDLE_S))
+    site = world.up[0]
+    world.end(site, killed=True)
+    world.start(site, world.trusted)
+    world.check()
+
+
+def test_a_ledger_left_idle_after_a_new_witness_key_or_member_serves_and_restarts() -> None:
+    with simulated() as world:
+        world.check()
+        assert "--witness" in world.do(Step(Kind.ROTATE, which=0, amount=2))
+        idle_restart_and_check(world)
+        assert world.do(Step(Kind.JOIN, which=0, amount=0))
+        idle_restart_and_check(world)
+
+
+def test_a_consortium_of_two_replaces_a_running_node() -> None:
+    with simulated(2) as world:
+        world.check()
+        old = world.up[1]
+        world.do(Step(Kind.REPLACE, which=1, amount=0))
+        assert old not in world.up
+        idle_restart_and_check(world)
 
 
 def test_a_world_without_a_quorum_is_detected() -> None:
