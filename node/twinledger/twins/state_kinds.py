@@ -284,7 +284,9 @@ CONTENT: Final = TwinLeafKind(
     read=contents.Content.read,
     check_name=lambda path: content_path(path, PATH_DEPTH_MAX),
     indexes=(HELD,),
-    count=lambda state, key, _: tallies.add_content(state, key),
+    count=lambda state, key, raw: tallies.add_content(
+        state, key, erased=contents.Content.decode(*contents.split_content_key(key), raw).erased
+    ),
     outside_policy="content/",
 )
 

@@ -10,8 +10,9 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``relationship/ID/NAME``: those of one name, also without a model, since a twin may get one;
 * ``relationship/ID/NAME/``: the sum of their targets' ids, each read as a big-endian number. While
   there is only one, this is its target, which rules need to know;
-* ``content/ID``, ``content/ID/PATH``: the private properties and files of a twin, and those at or
-  below a path of at least two segments;
+* ``content/ID``: the private properties and files of a twin, erased ones included;
+* ``present/ID/PATH``, ``erased/ID/PATH``: those at or below a path of at least two segments that
+  are not erased, and that are. With a ``/`` appended: the one at that very path;
 * ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
@@ -116,10 +117,22 @@ def add_series(state: StateDraft, key: bytes) -> int:
     return state.count(b"/".join(key.split(b"/")[:2]), 1)
 
 
-def add_content(state: StateDraft, key: bytes) -> None:
+def add_content(state: StateDraft, key: bytes, *, erased: bool) -> None:
     """Counts a new private property or file, given its state key. None is ever removed."""
-    for path in (b"/".join(key.split(b"/")[:2]), key, *_folders(key)):
-        state.count(path, 1)
+    state.count(b"/".join(key.split(b"/")[:2]), 1)
+    _count_content(state, key, 1, erased=erased)
+
+
+def mark_content(state: StateDraft, key: bytes, *, erased: bool) -> None:
+    """Counts a private property or file as erased, or as put again after that."""
+    _count_content(state, key, -1, erased=not erased)
+    _count_content(state, key, 1, erased=erased)
+
+
+def _count_content(state: StateDraft, key: bytes, by: int, *, erased: bool) -> None:
+    key = (b"erased/" if erased else b"present/") + key.partition(b"/")[2]
+    for path in (key + b"/", key, *_folders(key)):
+        state.count(path, by)
 
 
 def content_count(state: CountedState, twin_id: TwinId) -> int:
@@ -127,15 +140,10 @@ def content_count(state: CountedState, twin_id: TwinId) -> int:
     return state.tally(f"content/{twin_id}".encode())
 
 
-def meets_content(state: CountedState, twin_id: TwinId, path: str) -> bool:
-    """Returns whether a private property or a file lies at, above or below a path with its top."""
-    key = f"content/{twin_id}/{path}".encode()
-    if state.tally(key):
-        return True
-    for folder in _folders(key):
-        if state.tally(folder):
-            return state.get(folder) is not None
-    return False
+def meets_content(state: CountedState, twin_id: TwinId, path: str, *, erased: bool) -> bool:
+    """Returns whether erased content, or else present content, lies at, above or below a path."""
+    key = f"{'erased' if erased else 'present'}/{twin_id}/{path}".encode()
+    return state.tally(key) > 0 or any(state.tally(each + b"/") for each in _folders(key))
 
 
 def meets_property(state: CountedState, twin_id: TwinId, path: str) -> bool:

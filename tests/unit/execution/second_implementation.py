@@ -1522,7 +1522,9 @@ class Transaction:
             value = value_of(getattr(change, how))
             need(type(value) is not dict or not self.is_guarded_below(m.twin_id, name))
             if old is None:
-                need(not self.meets(key) and not self.meets(f"content/{m.twin_id}/{name}"))
+                private = self.contents_meeting(m.twin_id, name)
+                need(not self.meets(key) and not any(each["readers"] for each in private))
+                need(not private or self.may(self.authors[0], ADMINISTER, m.twin_id, record, name))
                 record["properties"] += 1
             if how == "increment":
                 value = sum_of(old["value"] if old else type(value)(), value)
@@ -1542,6 +1544,11 @@ class Transaction:
         """Whether the state has a record at, above or below a key."""
         above = [key[:at] for at in range(len(key)) if key[at] == "/"]
         return any(each in self.state for each in (key, *above)) or bool(self.below(f"{key}/"))
+
+    def contents_meeting(self, twin_id: str, path: str) -> list[Map]:
+        key = f"content/{twin_id}/{path}/"
+        keys = [k for k in self.state if key.startswith(f"{k}/") or k.startswith(key)]
+        return [get(self.state, each) for each in keys]
 
     def relate(self, m: Any) -> Event:
         record, target = self.twin(m, m.source_id), get(self.state, f"twin/{m.target_id}")
@@ -1700,11 +1707,13 @@ class Transaction:
             if table := table_of(self.state, record["model"]):
                 property_type(table, top, rest)
         if (content := get(self.state, key)) is None:
-            need(not self.meets(key) and not self.meets(f"property/{m.twin_id}/{m.path}"))
-            need(len(self.below(f"content/{m.twin_id}/")) < 1024)
+            is_owner = first.member == record["owner"] and first.role in (1, 2)
+            need(len(self.below(f"content/{m.twin_id}/")) < (1024 if is_owner else 512))
             content = {"erased_through": 0, "erasure": None, "holders": [], "readers": []}
         need(m.erased_through == content["erased_through"] and first.subjects & set(m.readers))
         if not content["readers"]:
+            need(not any(each["readers"] for each in self.contents_meeting(m.twin_id, m.path)))
+            need(not self.meets(f"property/{m.twin_id}/{m.path}"))
             self.need_nameable(m.readers)
             content |= {"readers": list(m.readers), "provider": first.member}
         need(content["readers"] == list(m.readers))

@@ -26,6 +26,8 @@ CONTENT_VERSIONS: Final[bytes] = b"content-version/"
 
 PATHS_MAX: Final = 1_024
 """The paths with content that a twin may have, erased ones included."""
+OPEN_PATHS_MAX: Final = 512
+"""How many of them any writer may add. The rest is kept for the owner: none is ever freed."""
 HOLDERS_MAX: Final = 64
 """The present and former holders that a path's record lists."""
 

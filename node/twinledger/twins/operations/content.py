@@ -32,6 +32,7 @@ from twinledger.twins.access_rules import Permission, Subject
 from twinledger.twins.change import chained_salt, store_update
 from twinledger.twins.content.records import (
     HOLDERS_MAX,
+    OPEN_PATHS_MAX,
     PATHS_MAX,
     Content,
     ContentVersion,
@@ -106,7 +107,9 @@ def put(state: StateDraft, operation: PutContent, context: Context) -> Event:
     version = ContentVersion(number, context.authors[0].identity)
     state.put(key, version.encode(chained_salt(context, key, None)))
     if before is None:
-        tallies.add_content(state, content_key(twin.twin_id, path))
+        tallies.add_content(state, content_key(twin.twin_id, path), erased=False)
+    elif before.erased:
+        tallies.mark_content(state, content_key(twin.twin_id, path), erased=False)
     content = Content(
         twin_id=twin.twin_id,
         path=path,
@@ -147,8 +150,10 @@ def check_put(
         top, _, rest = path.partition("/")
         guard.require_no_guard_inside([path])  # nobody can tell whether the value is a map
         _check_model(state, guard, Section(top), PropertyPath(rest))
+    if before is None or before.erased:
+        _check_free(state, guard, path)
     if before is None:
-        _check_new_path(state, guard, path)
+        _check_room(state, guard)
     if erased_through != (0 if before is None else before.erased_through):
         detail = f"{guard.part(path)} was not last erased at version {erased_through}, as stated"
         raise LedgerError(Code.CONTENT_ERASED, detail)
@@ -170,16 +175,24 @@ def _check_model(state: StateView, guard: Guard, section: Section, path: Propert
         raise guard.discreet(error, f"{section}/{path}") from None
 
 
-def _check_new_path(state: CountedState, guard: Guard, path: str) -> None:
+def _check_free(state: CountedState, guard: Guard, path: str) -> None:
     twin_id = guard.twin.twin_id
     if tallies.meets_property(state, twin_id, path):
         detail = f"a public property lies at, above or below {guard.part(path)}"
         raise LedgerError(Code.PROPERTY_IS_PUBLIC, detail)
-    if tallies.meets_content(state, twin_id, path):
+    if tallies.meets_content(state, twin_id, path, erased=False):
         detail = f"another private property or file lies above or below {guard.part(path)}"
         raise LedgerError(Code.PATH_CONFLICT, detail)
-    if tallies.content_count(state, twin_id) >= PATHS_MAX:
-        detail = f"{twin_id} may have {PATHS_MAX:,} private properties and files"
+
+
+def _check_room(state: CountedState, guard: Guard) -> None:
+    twin, first = guard.twin, guard.authors[0]
+    is_owner = first.member == twin.owner and first.role in KEEPERS
+    if tallies.content_count(state, twin.twin_id) >= (PATHS_MAX if is_owner else OPEN_PATHS_MAX):
+        detail = (
+            f"{twin.twin_id} may have {PATHS_MAX:,} private properties and files; only its owner's"
+            f" admins and operators add one beyond {OPEN_PATHS_MAX:,}"
+        )
         raise LedgerError(Code.TOO_MUCH_CONTENT, detail)
 
 
@@ -291,6 +304,7 @@ def erase(state: StateDraft, operation: EraseContent, context: Context) -> Event
     version, erasure = twin.version + 1, _origin(context, operation.observed_at_us)
     erased = replace(content, readers=(), erased_through=version, erasure=erasure)
     _store(state, erased, version, context)
+    tallies.mark_content(state, content_key(twin.twin_id, content.path), erased=True)
     return store_update(state, twin, context, EventKind.CONTENT_ERASED)
 
 

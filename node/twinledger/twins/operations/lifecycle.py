@@ -336,14 +336,20 @@ def _apply_changes(
 
 
 def _require_public(state: StateDraft, guard: Guard, change: Change) -> None:
-    """Raises PROPERTY_IS_PRIVATE if a private property, even an erased one, takes the path."""
-    twin = guard.twin
-    if (
-        twin.version > 0
-        and tallies.content_count(state, twin.twin_id) > 0
-        and tallies.meets_content(state, twin.twin_id, change.rule_path)
+    """Raises PROPERTY_IS_PRIVATE if a private property takes the path.
+
+    An erased one yields to those who administer the path, or any writer could take a name for good.
+    """
+    twin_id, path = guard.twin.twin_id, change.rule_path
+    if guard.replayed or guard.twin.version == 0 or tallies.content_count(state, twin_id) == 0:
+        return
+    if tallies.meets_content(state, twin_id, path, erased=False):
+        detail = f"a private property lies at, above or below {guard.part(path)}"
+        raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+    if tallies.meets_content(state, twin_id, path, erased=True) and not (
+        guard.access.decide(guard.authors[0], Permission.ADMINISTER, path).allowed
     ):
-        detail = f"a private property lies at, above or below {guard.part(change.rule_path)}"
+        detail = f"{guard.part(path)} was private; only who administers it can make it public"
         raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
 

@@ -31,6 +31,7 @@ from twinledger.proofs.wording.operations import describe
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.content.records import (
     HOLDERS_MAX,
+    OPEN_PATHS_MAX,
     PATHS_MAX,
     Content,
     Holder,
@@ -121,11 +122,36 @@ def test_a_path_is_public_or_private_also_above_and_below_and_after_an_erasure()
         assert chain.outcome(put(US, path=f"reported/{path}")) == "PROPERTY_IS_PUBLIC"
     for path in ("a", "a/b/c"):
         assert chain.outcome(put(US, path=f"reported/{path}")) == "PATH_CONFLICT"
-    chain.submit(erase_content(PUMP, "reported/a/b"))
-    for change in (set_("a", 1), set_("a/b/c/d", 1), increment("a/b", 1), delete("a/b")):
+    changes = (set_("a", 1), set_("a/b/c/d", 1), increment("a/b", 1), delete("a/b"))
+    for change in changes:
         assert chain.outcome(update(PUMP, change)) == "PROPERTY_IS_PRIVATE"
+    chain.submit(erase_content(PUMP, "reported/a/b"), put_rule(PUMP, THEM, Permission.WRITE))
+    for change in changes:
+        assert chain.outcome(update(PUMP, change), by=[MAKER]) == "PROPERTY_IS_PRIVATE"
     neighbours = update(PUMP, set_("a/c", 1)), put(US, path="reported/p/r"), put(US, path="file/p")
     assert chain.outcome(*neighbours) == "COMMITTED"
+
+
+@pytest.mark.parametrize("taken", ["reported/a", "reported/a/b", "reported/a/b/c"])
+@pytest.mark.parametrize("private", [False, True])
+def test_an_owner_gets_back_a_name_that_a_writer_made_private(taken: str, private: bool):
+    chain = after(put_rule(PUMP, THEM, Permission.WRITE))
+    assert chain.outcome(put(THEM, path=taken), by=[MAKER]) == "COMMITTED"
+    chain.submit(erase_content(PUMP, taken))
+    own = put(US, path="reported/a/b", erased_through=4 * (taken == "reported/a/b"))
+    assert chain.outcome(own if private else update(PUMP, set_("a/b", 1))) == "COMMITTED"
+    assert chain.outcome(put(THEM, path=taken, erased_through=4), by=[MAKER]) != "COMMITTED"
+    plain = chain.outcome(update(PUMP, set_("a/b", 2)), by=[MAKER])
+    assert plain == ("PROPERTY_IS_PRIVATE" if private else "COMMITTED")
+
+
+def test_no_other_writer_can_use_up_the_owners_paths():
+    chain = after(put_rule(PUMP, THEM, Permission.WRITE), chain=Chain())
+    chain.state.tallies[b"content/pump"] = OPEN_PATHS_MAX - 1
+    assert chain.outcome(put(THEM, path="file/last"), by=[MAKER]) == "COMMITTED"
+    assert chain.outcome(put(THEM), by=[MAKER]) == "TOO_MUCH_CONTENT"
+    assert chain.outcome(put(US, THEM)) == "COMMITTED"
+    assert chain.outcome(put(US, THEM), by=[MAKER]) == "COMMITTED"
 
 
 def test_an_owner_who_is_no_reader_can_erase_but_cannot_make_itself_one():
