@@ -5,6 +5,8 @@
     python verify.py FILE CHAIN_ID             for a bundle anchored at genesis
     python verify.py FILE --trusted-head FILE  for one anchored at a head that was verified before
 
+Add --file FILE to check an attached file against the bundle that describes it.
+
 Take CHAIN_ID from the members, never from the bundle: anybody can make up a chain that fits.
 
 It is written from the README.md beside it and shares no code with twinledger. It prints PROVEN and
@@ -1080,13 +1082,30 @@ def read_file(path):
         return file.read(MAX_BYTES + 1)
 
 
+def check_file(raw, path):
+    opening = read_bundle(raw)["claim"].get("opening", [])
+    need(len(opening) == 1, "NO_FILE_PROVEN")
+    header, hashes, size = read_value(opening[0])[0], bytearray(), 0
+    with open(path, "rb") as file:
+        while size <= header["size"] and (chunk := file.read(1 << 20)):
+            hashes += sha256(chunk).digest()
+            size += len(chunk)
+    need((size, hashes) == (header["size"], header["chunks"]), "FILE_DIFFERS")
+
+
 def main(arguments):
     try:
+        rest = arguments[3 if arguments[1] == "--trusted-head" else 2 :]
+        if rest and (len(rest) != 2 or rest[0] != "--file"):
+            print(__doc__)
+            return 2
         raw = read_file(arguments[0])
         if arguments[1] == "--trusted-head":
             verify(raw, None, trusted_head(read_file(arguments[2])))
         else:
             verify(raw, bytes.fromhex(arguments[1]))
+        if rest:
+            check_file(raw, rest[1])
     except Refused as refused:
         print(f"NOT PROVEN: {refused}")
         return 1

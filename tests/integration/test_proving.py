@@ -17,8 +17,10 @@ from twinledger.client import (
     Identity,
     Ledger,
     LedgerError,
+    Permission,
     Profile,
     Question,
+    Role,
     connect,
     proofs,
 )
@@ -163,11 +165,17 @@ def test_the_command_line_submits_proves_and_verifies(tmp_path):
 def test_proofs_of_a_private_value_and_a_file_outlive_their_erasure(tmp_path: Path):
     manual, price_proof, file_proof = (tmp_path / each for each in ("manual.pdf", "price", "file"))
     manual.write_bytes(b"%PDF how to prime the pump")
+    clerk = Identity.generate("utility/clerk")
 
     async def write(ledger: Ledger) -> None:
         await ledger.twins.create("pump-7")
         await ledger.content.set("pump-7", {"price": 4200})
         await ledger.content.attach("pump-7", manual)
+        await ledger.identities.admit(clerk.name, clerk.public_key, Role.OPERATOR)
+        await ledger.access.revoke("pump-7", f"identity:{clerk.name}", [Permission.READ])
+        await ledger.access.grant(
+            "pump-7", f"identity:{clerk.name}", [Permission.READ], path="reported/price"
+        )
         await ledger.submit(op.create_twin("later"), certified=True)
         with refused(Code.CONTENT_NOT_FOUND, "file/none"):
             await ledger.prove(proofs.content("pump-7", "file/none"))
@@ -187,6 +195,12 @@ def test_proofs_of_a_private_value_and_a_file_outlive_their_erasure(tmp_path: Pa
         with_ledger(node, write)
         assert "learns the private value" in run(*prove, price_proof, "--property", "price")
         assert "Proven in" in run(*prove, file_proof, "--file", "manual.pdf")
+        # One who reads only this path is refused the proof that no public value is there.
+        clerk.save(tmp_path / "clerk.key")
+        replace(profile, key=tmp_path / "clerk.key").save(tmp_path / "clerk.toml")
+        narrow = (*prove[:4], tmp_path / "clerk.toml", "--out", tmp_path / "narrow", "--property")
+        assert "learns the private value" in run(*narrow, "price")
+        assert "ACCESS_DENIED" in run(*narrow, "cost")
         with_ledger(node, erase)
         assert "CONTENT_ERASED" in run(*prove, tmp_path / "late", "--property", "price")
         record = run(*prove, tmp_path / "record", "--property", "content/reported/price")

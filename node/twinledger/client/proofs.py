@@ -230,6 +230,8 @@ class Proof:
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the file; if the disk is full, an existing file stays unchanged.
 
+        Only its owner may read the proof of a private value or a file.
+
         Raises:
             OSError: it cannot be written.
         """
@@ -237,7 +239,7 @@ class Proof:
         if target.exists() and not target.is_file():
             Path(path).write_bytes(self.raw)  # a pipe or a terminal
         else:
-            durable.replace(target, self.raw)
+            durable.replace(target, self.raw, private="opening" in self.proven.claim.facts)
 
     def check_file(self, path: str | os.PathLike[str]) -> None:
         """Checks that a file is the one that this proof describes.

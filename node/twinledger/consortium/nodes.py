@@ -77,6 +77,12 @@ class Node:
         return None if self.previous_disqualified else self.previous_key
 
     @property
+    def vouching_keys(self) -> list[bytes]:
+        """Its present and previous witness key, each unless it was convicted."""
+        keys = (None if self.disqualified else self.witness_key, self.answers_for)
+        return [key for key in keys if key]
+
+    @property
     def cosigns(self) -> bool:
         """Whether it holds its member's seat among the witnesses.
 

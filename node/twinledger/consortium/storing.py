@@ -17,7 +17,7 @@ from twinledger.consortium.distinct import describe_duplicate
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Member, Node
 from twinledger.consortium.nodes import check_certificate_size, check_node_keys
 from twinledger.consortium.rules import certificate_quorum
-from twinledger.ledger.canonical import MapForm, encode
+from twinledger.ledger.canonical import CanonicalValue, MapForm, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.endorsement import Endorsement, KeyEndorsement
 from twinledger.ledger.names import MemberName
@@ -27,6 +27,7 @@ DEAD_MEMBERS: Final = b"dead-member/"
 DEAD_NODES: Final = b"dead-node/"
 DEAD_KEYS: Final = b"dead-key/"
 ENDORSEMENTS: Final = b"endorsement/"
+_DEAD_MEMBER = MapForm(height=int, witness_keys=list)
 _ENDORSEMENT = MapForm(
     name=str, previous_key=bytes, public_key=bytes, signature=bytes, signer_key=bytes
 )
@@ -143,12 +144,20 @@ def check_record(node: Node) -> None:
 def bury_member(state: StateDraft, member: Member, height: int) -> None:
     """Marks a member's name, its node's id and the keys of its node and admins as dead.
 
-    The dead name also revokes its identities (``identities.find_identity``).
+    The dead name also revokes its identities (``identities.find_identity``). Its record keeps the
+    witness keys, with which the member may have confirmed that it destroyed content.
     """
-    state.put(DEAD_MEMBERS + member.name.encode(), encode(height))
+    keys: list[CanonicalValue] = [key for node in member.nodes for key in node.vouching_keys]
+    state.put(DEAD_MEMBERS + member.name.encode(), _DEAD_MEMBER.encode(height, keys))
     for node in member.nodes:
         bury_node(state, node, height)
     bury_keys(state, [admin.public_key for admin in member.admins], height)
+
+
+def decode_dead_member(raw: bytes) -> tuple[int, list[bytes]]:
+    """Returns the height of a member's removal and its last witness keys; or DATA_DAMAGED."""
+    height, keys = split_leaf(_DEAD_MEMBER, raw)
+    return height, keys
 
 
 def bury_node(state: StateDraft, node: Node, height: int) -> None:

@@ -25,7 +25,9 @@ def create(path: Path, content: bytes, mode: int = _MODE) -> None:
         raise
 
 
-def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
+def replace(
+    path: Path, content: bytes, *, sole_writer: bool = False, private: bool = False
+) -> None:
     """Writes a file atomically: readers, also after a power cut, see the old or the new content.
 
     An existing file keeps its permissions, except that nobody but its owner may write it.
@@ -35,6 +37,7 @@ def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
         content: Its new content.
         sole_writer: Whether no other process can write this file at the same time. The temporary
             file is then always NAME.new, so that crashes cannot leave more than one behind.
+        private: Whether only its owner may read it, whatever an existing file allowed.
 
     Raises:
         OSError: the disk refused.
@@ -42,7 +45,7 @@ def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
     name = f"{path.name}.new" if sole_writer else f".{path.name}.{os.urandom(8).hex()}"
     temporary = path.with_name(name)
     try:
-        mode = stat.S_IMODE(path.stat().st_mode) & _MODE
+        mode = 0o600 if private else stat.S_IMODE(path.stat().st_mode) & _MODE
     except FileNotFoundError:
         mode = None
     _write(temporary, content, os.O_TRUNC if sole_writer else os.O_EXCL, mode or _MODE)

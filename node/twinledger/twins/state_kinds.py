@@ -40,6 +40,7 @@ from twinledger.consortium.storing import (
     DEAD_MEMBERS,
     DEAD_NODES,
     ENDORSEMENTS,
+    decode_dead_member,
     decode_endorsement,
 )
 from twinledger.ledger import names
@@ -311,7 +312,7 @@ TABLE = KindTable(
     _state_leaf(OWN_CHANGES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_NODES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_KEYS, Readers.NOBODY_ELSE),
-    _state_leaf(DEAD_MEMBERS, Readers.NOBODY_ELSE),
+    _state_leaf(DEAD_MEMBERS, Readers.EVERYONE, decode_dead_member),
     _state_leaf(MODELS, Readers.EVERYONE, ModelRecord.decode),
     StateLeafKind(prefix=COMPILED_MODELS, readers=Readers.EVERYONE, decode=decode_compiled),
     StateLeafKind(

@@ -174,6 +174,10 @@ async def test_a_fetch_leaves_no_wrong_file_and_continues(proxy: LyingNode, tmp_
             await ledger.content.fetch("pump-6", "a", target)
         assert (target.read_bytes(), partial.read_bytes()) == (b"old", DATA[:-5])
 
+        partial.chmod(0o666)  # as if another user had put it there
+        with refused(Code.BAD_REQUEST, "others can read"):
+            await ledger.content.fetch("pump-6", "a", target)
+        partial.chmod(0o600)
         partial.write_bytes(DATA[:CHUNK_BYTES] + bytes(3 * CHUNK_BYTES))
         proxy.lie, proxy.refuse = honest, busy_once
         await ledger.content.fetch("pump-6", "a", target)

@@ -2191,7 +2191,11 @@ class Transaction:
         name = change["member"]
         need(name in consortium["members"])
         member = consortium["members"].pop(name)
-        self.bury(member["admins"].values(), f"member/{name}")
+        self.bury(member["admins"].values())
+        kinds = (("witness_key", "disqualified"), ("previous_key", "previous_disqualified"))
+        nodes = member["nodes"].values()
+        keys = [node[key] for node in nodes for key, bad in kinds if node[key] and not node[bad]]
+        self.put(f"dead-member/{name}", {"height": self.height, "witness_keys": keys})
         for node_id, node in member["nodes"].items():
             self.leave(consortium, name, node_id, node)
 

@@ -14,7 +14,7 @@ from tests.unit.execution.chain import MAKER, UTILITY
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, set_
 from tests.unit.node.services.test_proving import Ledger
-from tests.unit.proofs.test_corruption import reference_verdict, verdict
+from tests.unit.proofs.test_corruption import reference, reference_verdict, verdict
 from twinledger.cli.verify import verify as verify_command
 from twinledger.client import proofs
 from twinledger.client.operations import erase_content, put_content
@@ -145,6 +145,19 @@ def test_a_file_counts_as_proven_only_once_it_was_checked(ledger: Ledger, tmp_pa
     assert sha256(MANUAL).hexdigest() in page.read_text()
     assert "--file copy.pdf" in page.read_text()
     proof.check_file(tmp_path / "copy.pdf")
+    assert independently_checked(proof, tmp_path) == 0
+
+
+def independently_checked(proof: proofs.Proof, folder: Path) -> int:
+    files = (str(folder / "a.proof"), str(folder / "copy.pdf"))
+    return int(reference().main([files[0], proof.proven.chain_id.hex(), "--file", files[1]]))
+
+
+def test_only_its_owner_can_read_a_saved_proof_of_a_private_value(ledger: Ledger, tmp_path: Path):
+    for name in ("new", "old"):
+        (tmp_path / "old").touch(0o644)
+        opened(ledger, "reported/price").save(tmp_path / name)
+        assert (tmp_path / name).stat().st_mode & 0o077 == 0
 
 
 @pytest.mark.parametrize(
@@ -163,5 +176,6 @@ def test_another_file_is_not_proven(
     done = checked(proof, tmp_path, content, "--json")
     assert (done.exit_code, code in done.stderr) == (1, True)
     assert json.loads(done.stderr)["summary"][0].startswith("The proof is valid, but")
+    assert independently_checked(proof, tmp_path) == 1
     with refused(code):
         proof.check_file(tmp_path / "copy.pdf")

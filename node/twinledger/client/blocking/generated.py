@@ -756,13 +756,22 @@ class SyncContents:
         )
 
     def find(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self,
+        twin_id: str,
+        name: str = "",
+        *,
+        allow_uncertified: bool = False,
+        timeout_seconds: Seconds | None = None,
     ) -> list[Content]:
         """Returns the ledger's records at or below a name, by default all, including erased ones.
 
         See `Contents.find`.
         """
-        return self._thread.run(self._async.find(twin_id, name, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.find(
+                twin_id, name, allow_uncertified=allow_uncertified, timeout_seconds=timeout_seconds
+            )
+        )
 
     def private_paths(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> list[str]:
         """Returns the paths of the private properties that this identity can see just now.

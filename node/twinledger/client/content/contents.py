@@ -13,10 +13,16 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.fetching import Download
 from twinledger.client.content.holders import Patience
 from twinledger.client.content.opening import Opener, present_holders, put_by
-from twinledger.client.content.private_paths import is_within, newest_twin
+from twinledger.client.content.private_paths import (
+    certified_twin,
+    is_within,
+    own_twin,
+    private_paths_of,
+)
 from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
-from twinledger.client.content.status import Inquiry
+from twinledger.client.content.status import Inquiry, witness_keys
 from twinledger.client.operations import Operation
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
 from twinledger.client.records.receipts import TransactionReceipt
@@ -33,6 +39,8 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
+_ERASURE_WORK: Final = 2_000
+"""More than an erasure costs for each author."""
 
 
 @checked_methods
@@ -70,7 +78,8 @@ class Contents:
             set: New values of reported properties, by path.
             desired: New values of desired properties, by path.
             readers: Subjects like ``member:maker``. The own member is added unless one matches this
-                identity. By default the present readers, or for a new path only the own member.
+                identity. By default only the own member for a new path, or else the present readers
+                if this identity, or an admin or operator of its member, wrote the last version.
             copies: How many holders must have it on disk before the transaction is sent. By
                 default two, or one if there is no other.
             expected_version: Fail with VERSION_MISMATCH unless the twin has this version.
@@ -242,30 +251,41 @@ class Contents:
         return self._download(reference, frozenset(), timeout_seconds).chunks(first_chunk)
 
     async def find(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self,
+        twin_id: str,
+        name: str = "",
+        *,
+        allow_uncertified: bool = False,
+        timeout_seconds: Seconds | None = None,
     ) -> list[Content]:
         """Returns the ledger's records at or below a name, by default all, including erased ones.
 
-        To see what others have put just now, call `Ledger.linearize` first.
+        With `allow_uncertified` it sees what others have put just now. While that cannot be
+        certified, the answer is the word of the own member's node.
         """
-        return _named(await self._twin(twin_id, timeout_seconds), name)
+        read = self._newest if allow_uncertified else self._twin
+        return _named(await read(twin_id, timeout_seconds), name)
 
     async def private_paths(
         self, twin_id: str, *, timeout_seconds: Seconds | None = None
     ) -> list[str]:
         """Returns the paths of the private properties that this identity can see just now.
 
-        `twins.update` then refuses to send a public value to them. Writes must go on while nothing
-        can be certified, so in that case the answer is one node's word.
+        `twins.update` then refuses to send a public value to them. The own member's node is asked.
+        If it is down the answer is proven, or one node's word while nothing can be certified.
         """
         try:
-            twin = await newest_twin(self._session, self._reads, twin_id, timeout_seconds)
+            twin = (
+                await own_twin(self._opener.holders, twin_id, timeout_seconds)
+                or await certified_twin(self._session, self._reads, twin_id, timeout_seconds)
+                or await PlainReads(self._session).twin(twin_id, timeout_seconds)
+            )
         except LedgerError as error:
             if error.code is not Code.TWIN_NOT_FOUND:
                 raise
             return []
         self._opener.note(twin)
-        return [each.path for each in twin.contents if not is_file(each.path)]
+        return private_paths_of(twin, self._opener.holders.own)
 
     async def share(
         self,
@@ -324,13 +344,19 @@ class Contents:
         """Asks every holder to destroy every version; `wait` waits for their confirmations.
 
         Give a name, or `everything` for all of the twin's content that this identity can see.
-        Otherwise it is as `share`.
+        Very many paths take several transactions, and the last one's receipt is returned; after a
+        failure, call it again. Otherwise it is as `share`.
         """
         if everything == bool(name):
             raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
         contents = await self._changeable(twin_id, name or None, timeout_seconds)
         erasures = [operations.erase_content(twin_id, each.path) for each in contents]
-        return await self._apply(erasures, authors, dry_run, timeout_seconds)
+        limits, work = self._session.limits, _ERASURE_WORK * max(1, len(authors))
+        count = max(1, min(limits.max_operations, limits.max_block_work // work))
+        while True:
+            result = await self._apply(erasures[:count], authors, dry_run, timeout_seconds)
+            if not (erasures := erasures[count:]):
+                return result
 
     async def status(
         self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
@@ -347,7 +373,9 @@ class Contents:
         if name and not contents:
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name} of {twin_id}")
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
-        inquiries = [Inquiry(self._session, state.consortium, twin, each) for each in contents]
+        members = {each.member for content in contents for each in content.holders}
+        keys = {one: await witness_keys(self._reads, state.consortium, one) for one in members}
+        inquiries = [Inquiry(self._session, state.consortium, keys, twin, one) for one in contents]
         return [await each.run(self._opener.holders, timeout_seconds) for each in inquiries]
 
     async def wait(
@@ -367,14 +395,21 @@ class Contents:
         self._opener.note(twin)
         return twin
 
+    async def _newest(self, twin_id: str, seconds: float | None) -> Twin:
+        """Returns the newest twin. An erasure must not have to wait for other members to sign."""
+        return (
+            await certified_twin(self._session, self._reads, twin_id, seconds)
+            or await own_twin(self._opener.holders, twin_id, seconds)
+            or await self._twin(twin_id, seconds)
+        )
+
     async def _changeable(
         self, twin_id: str, name: str | None, seconds: float | None
     ) -> list[Content]:
         """Returns the newest records at or below a name (None: all) that are not erased."""
         if name == "":
             raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
-        await self._session.linearize(seconds)
-        contents = _named(await self._twin(twin_id, seconds), name or "")
+        contents = _named(await self._newest(twin_id, seconds), name or "")
         if all(each.erased for each in contents):
             code = Code.CONTENT_ERASED if contents else Code.CONTENT_NOT_FOUND
             raise LedgerError(code, f"{name or 'the content'} of {twin_id}")

@@ -6,6 +6,7 @@ continues at the same chunk.
 
 import asyncio
 import os
+import stat
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from pathlib import Path
@@ -141,4 +142,13 @@ def _open_partial(partial: Path, destination: Path) -> IO[bytes]:
     if destination.exists() and not destination.is_file():
         raise LedgerError(Code.BAD_REQUEST, f"{destination} is not a regular file")
     flags = os.O_RDWR | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_BINARY", 0)
-    return os.fdopen(os.open(partial, flags, 0o600), "r+b")
+    with suppress(FileExistsError):
+        return os.fdopen(os.open(partial, flags | os.O_EXCL, 0o600), "r+b")
+    descriptor = os.open(partial, flags, 0o600)
+    status = os.fstat(descriptor)
+    # In a shared folder another user may have made it, and may be holding it open.
+    is_own = os.name != "posix" or (status.st_uid == os.geteuid() and not status.st_mode & 0o077)
+    if not stat.S_ISREG(status.st_mode) or status.st_nlink > 1 or not is_own:
+        os.close(descriptor)
+        raise LedgerError(Code.BAD_REQUEST, f"others can read {partial}: remove it first")
+    return os.fdopen(descriptor, "r+b")

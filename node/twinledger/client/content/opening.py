@@ -14,7 +14,7 @@ from twinledger.client.connection.failures import NotAccepted, from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, most_telling
-from twinledger.client.content.private_paths import PrivatePaths
+from twinledger.client.content.private_paths import PrivatePaths, private_paths_of
 from twinledger.client.proofs import Proof, with_opening
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import OpenedContent
@@ -68,14 +68,18 @@ class Opener:
 
     def note(self, twin: Twin) -> None:
         """Remembers which of a twin's properties are private."""
-        self.private.note(twin.id, [each.path for each in twin.contents])
+        every = [each.path for each in twin.contents]
+        self.private.note(twin.id, private_paths_of(twin, self.holders.own), instead_of=every)
 
     async def twin(self, twin: Twin, timeout_seconds: float | None, *, is_past: bool) -> Twin:
         """Returns a twin with its private values. One without any costs no call."""
         if not twin.contents:
             return twin
         private = [each for each in twin.contents if not (each.erased or is_file(each.path))]
-        self.note(twin)
+        if is_past:  # what was public then may be private again
+            self.private.note(twin.id, [each.path for each in private])
+        else:
+            self.note(twin)
         opened = await self.records(private, timeout_seconds, is_past=is_past)
         return replace(twin, opened=tuple(opened))
 

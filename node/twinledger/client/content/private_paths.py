@@ -8,19 +8,22 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders
 from twinledger.client.operations import Change
-from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
+from twinledger.twins.content.records import Content
 from twinledger.v1 import operation_pb2
+from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
+from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
 TWINS_MAX: Final = 100_000
 """The most twins that are remembered; those not seen for the longest are dropped."""
 _PROOF_SECONDS: Final = 3.0
-"""How long a write waits for certification."""
+"""How long a write waits for certification, and for each answer of the own member's node."""
 
 
 def path_of(change: Change) -> str:
@@ -34,8 +37,53 @@ def is_within(path: str, top: str) -> bool:
     return f"{path}/".startswith(f"{top}/")
 
 
-async def newest_twin(session: Session, reads: Reads, twin_id: str, seconds: float | None) -> Twin:
-    """Returns a twin with every acknowledged write; unproven only if that is not certified yet."""
+def overlap(one: str, other: str) -> bool:
+    """Returns whether one path lies at, above or below the other."""
+    return is_within(one, other) or is_within(other, one)
+
+
+def private_paths_of(twin: Twin, own: str) -> list[str]:
+    """Returns the paths of a twin to which a member must not send a public value by oversight.
+
+    An erased one counts until it is made public. For a member that held it in another's twin it
+    counts even then, or the owner could have its next value disclosed.
+    """
+
+    def is_released(content: Content) -> bool:
+        return (
+            content.erased
+            and (own == twin.owner or content.holder(own) is None)
+            and any(overlap(content.path, f"{p.section}/{p.path}") for p in twin.properties)
+        )
+
+    return [each.path for each in twin.contents if not (is_file(each.path) or is_released(each))]
+
+
+async def own_twin(holders: Holders, twin_id: str, seconds: float | None) -> Twin | None:
+    """Returns the newest twin as the own member's node reports it; None if that does not answer.
+
+    That node gets this member's content anyway. Another could deny that a path is private, even
+    with a proof: of an older state, or of a part of the twin.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND.
+    """
+    for node in await holders.nodes((), seconds):
+        try:
+            newest = await node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=_PROOF_SECONDS)
+            request = GetTwinRequest(twin_id=twin_id, min_height=newest.height)
+            response = await node.twins.GetTwin(request, timeout=_PROOF_SECONDS)
+            return Twin.from_message(response.twin, response.height)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            if (failure := holders.failure(node, error)).code is Code.TWIN_NOT_FOUND:
+                raise failure from None
+    return None
+
+
+async def certified_twin(
+    session: Session, reads: Reads, twin_id: str, seconds: float | None
+) -> Twin | None:
+    """Returns a twin with every acknowledged write; None if those are not certified yet."""
     await session.linearize(seconds)
     try:
         return await reads.complete_twin(twin_id, _PROOF_SECONDS)
@@ -44,7 +92,7 @@ async def newest_twin(session: Session, reads: Reads, twin_id: str, seconds: flo
             raise
         # The error may be that of a node that is down, which is why nothing is certified.
         if reads.uncertified_height or error.code in (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED):
-            return await PlainReads(session).twin(twin_id, seconds)
+            return None
     return await reads.complete_twin(twin_id, seconds)  # the nodes may just be slow
 
 
@@ -54,9 +102,10 @@ class PrivatePaths:
     def __init__(self) -> None:
         self._by_twin: dict[str, set[str]] = {}
 
-    def note(self, twin_id: str, paths: Iterable[str]) -> None:
-        """Adds private paths of a twin. They stay private for good, even if they are erased."""
+    def note(self, twin_id: str, paths: Iterable[str], instead_of: Iterable[str] = ()) -> None:
+        """Adds private paths of a twin, after forgetting those in `instead_of`."""
         known = self._by_twin.pop(twin_id, set())
+        known.difference_update(instead_of)
         known.update(path for path in paths if not is_file(path))
         if known:
             self._by_twin[twin_id] = known
@@ -67,6 +116,6 @@ class PrivatePaths:
         """Raises PROPERTY_IS_PRIVATE for a change on, above or below a private property."""
         for private in self._by_twin.get(twin_id, ()):
             for path in map(path_of, changes):
-                if is_within(path, private) or is_within(private, path):
+                if overlap(path, private):
                     detail = f"{private} of {twin_id}; nothing was sent"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)

@@ -23,7 +23,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.private_paths import is_within, path_of
+from twinledger.client.content.private_paths import overlap, own_twin, path_of
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
@@ -47,8 +47,11 @@ from twinledger.ledger.content.reference import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.roles import Role
+from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import subjects_of
-from twinledger.twins.content.rights import read_readers
+from twinledger.twins.content.records import Content
+from twinledger.twins.content.rights import holders_of, read_readers
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
@@ -181,6 +184,9 @@ class Stager:
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
         # All are checked before any is sent.
         plans = [_plan(twin, each.path, named, self._holders.own) for each in sources]
+        if twin is not None and not named:
+            paths = {each.path for each in sources}
+            await self._require_chosen([each for each in twin.contents if each.path in paths])
         puts: list[Operation] = []
         for source, (readers, erased_through) in zip(sources, plans, strict=True):
             header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
@@ -217,16 +223,39 @@ class Stager:
         own = f"member:{self._holders.own}"
         matching = {own, f"identity:{author}"}
         if any(each.startswith(f"{own}:") for each in readers):
-            raw = await self._reads.state_record(identity_key(author))
-            matching.update(subjects_of(author, IdentityRecord.decode(author, raw or b"").role))
+            matching.update(subjects_of(author, await self._role(author)))
         if readers and readers.isdisjoint(matching):
             readers.add(own)
         return read_readers(sorted(readers))
 
+    async def _role(self, identity: IdentityName) -> Role:
+        raw = await self._reads.state_record(identity_key(identity))
+        return IdentityRecord.decode(identity, raw or b"").role
+
+    async def _require_chosen(self, contents: Iterable[Content]) -> None:
+        """Raises READERS_DIFFER unless this member has agreed to the present readers of each path.
+
+        Any writer, a device too, may put first at a path and name its accomplices. It has agreed if
+        this identity, or an admin or operator of the same member, wrote the newest version.
+        """
+        own = self._holders.own
+        for content in contents:
+            last = content.reference.author
+            if last == self._author() or holders_of(content.readers) <= {own}:
+                continue
+            if names.member_of(last) != own or await self._role(last) not in KEEPERS:
+                detail = (
+                    f"{last} wrote {content.reference} for {', '.join(content.readers)}; nothing"
+                    " was sent. Name these readers if they are to get yours too"
+                )
+                raise LedgerError(Code.READERS_DIFFER, detail)
+
     async def _twin(self, twin_id: str, seconds: float | None) -> Twin | None:
         """Returns the newest twin, or None. A device may write what it may not read."""
-        await self._session.linearize(seconds)
         try:
+            if twin := await own_twin(self._holders, twin_id, seconds):
+                return twin
+            await self._session.linearize(seconds)
             return await self._reads.twin(twin_id, seconds)
         except LedgerError as error:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
@@ -246,7 +275,7 @@ def _plan(
     if twin is None:
         return readers, 0
     for public in (f"{each.section}/{each.path}" for each in twin.properties):
-        if is_within(path, public) or is_within(public, path):
+        if overlap(path, public):
             raise LedgerError(Code.PROPERTY_IS_PUBLIC, f"{public} of {twin.id}")
     content = next((each for each in twin.contents if each.path == path), None)
     if content is None:

@@ -4,16 +4,18 @@ The ledger's record says who should hold or destroy what. A node that relays sta
 withhold them, but it cannot make a deletion seem confirmed.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import from_message
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HolderState, HolderStatus
 from twinledger.client.records.twins import Twin
 from twinledger.consortium.members import Consortium
+from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
 from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
@@ -25,14 +27,28 @@ _RELAYS: Final = 3
 """The most nodes whose answers are combined while a holder is unaccounted for."""
 
 
+async def witness_keys(reads: Reads, consortium: Consortium, member: MemberName) -> list[bytes]:
+    """Returns the keys with which a member may have signed; of one that has left, its last ones."""
+    if present := consortium.member(member):
+        return [key for node in present.nodes for key in node.vouching_keys]
+    raw = await reads.state_record(DEAD_MEMBERS + member.encode())
+    return [] if raw is None else decode_dead_member(raw)[1]
+
+
 class Inquiry:
     """One inquiry about one path of a twin."""
 
     def __init__(
-        self, session: Session, consortium: Consortium, twin: Twin, content: Content
+        self,
+        session: Session,
+        consortium: Consortium,
+        keys: Mapping[MemberName, Sequence[bytes]],
+        twin: Twin,
+        content: Content,
     ) -> None:
         self._session = session
         self._consortium = consortium
+        self._keys = keys
         self._twin = twin
         self._content = content
         self._best: dict[str, HolderStatus] = {}
@@ -99,13 +115,10 @@ class Inquiry:
         signed = None if statement is None else answer.statement
         return HolderStatus(holder.member, state, statement, signed, error, owes)
 
-    def _verified(self, member: str, message: HolderStatement) -> Statement:
-        """Returns a statement that a present or the previous witness key of the member signed."""
-        nodes = [node for owner, node in self._consortium.peers if owner == member]
-        keys = [node.witness_key for node in nodes]
-        keys += [n.previous_key for n in nodes if n.previous_key and not n.previous_disqualified]
-        failure = LedgerError(Code.BAD_SIGNATURE, f"the ledger no longer has a key of {member}")
-        for key in keys:
+    def _verified(self, member: MemberName, message: HolderStatement) -> Statement:
+        """Returns a statement that one of the member's witness keys signed."""
+        failure = LedgerError(Code.BAD_SIGNATURE, f"no valid key of {member} is known")
+        for key in self._keys[member]:
             try:
                 return Statement.verify(
                     message,

@@ -44,7 +44,7 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.READERS_DIFFER: Entry(
         "The private value or file has other readers than those that you named",
-        "Name no readers to keep the present ones, or change them first with"
+        "Name the present readers, or change them first with"
         f" {Step.SHARE_CONTENT} or {Step.UNSHARE_CONTENT}.",
         STATE,
     ),

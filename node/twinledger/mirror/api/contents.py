@@ -32,7 +32,7 @@ _logger: Final = logging.getLogger(__name__)
 ContentPath = Annotated[
     str,
     Path(
-        description="`holdered/PATH`, `desired/PATH` or `file/NAME`.", examples=["holdered/price"]
+        description="`reported/PATH`, `desired/PATH` or `file/NAME`.", examples=["reported/price"]
     ),
 ]
 Version = Annotated[

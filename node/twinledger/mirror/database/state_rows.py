@@ -14,10 +14,10 @@ from twinledger.consortium.governance.plan import change_value
 from twinledger.consortium.governance.proposals import PROPOSALS, Proposal
 from twinledger.consortium.identities import IDENTITIES, IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.storing import DEAD_MEMBERS
+from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.state import decode_leaf, split_leaf
+from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
@@ -246,7 +246,7 @@ PROJECTIONS: Final = {
         Projection(schema.nodes, lambda _: (), _nodes),
     ),
     DEAD_MEMBERS: (
-        Projection(schema.removed_members, _whole, lambda _, raw: [(decode_leaf(raw),)]),
+        Projection(schema.removed_members, _whole, lambda _, raw: [decode_dead_member(raw)[:1]]),
     ),
     IDENTITIES: (Projection(schema.identities, _whole, _identity),),
     PROPOSALS: (

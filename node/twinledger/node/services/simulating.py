@@ -14,7 +14,6 @@ from dataclasses import dataclass, field
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.storing import DEAD_MEMBERS
 from twinledger.execution.checks import check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
@@ -135,8 +134,6 @@ class _ReadableState:
         kind = kind_of(key, Code.INTERNAL)
         if kind.readers is Readers.EVERYONE:
             return True
-        if kind.prefix == DEAD_MEMBERS:
-            return True  # it is read with an identity, and says only whether that is revoked
         if kind.readers is Readers.NOBODY_ELSE:
             raise LedgerError(Code.ACCESS_DENIED, "only admins and auditors may simulate this")
         twin_id = TwinId(key[len(kind.prefix) :].partition(b"/")[0].decode())

@@ -1,6 +1,6 @@
 """Which member's node the client asks about content, and what it makes of the answers."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -20,6 +20,7 @@ from twinledger.client import (
     LedgerError,
     Member,
     Origin,
+    Role,
     Statement,
     Twin,
     TwinUpdate,
@@ -27,13 +28,19 @@ from twinledger.client import (
 )
 from twinledger.client.connection.nodes import Endpoint, RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.content.private_paths import private_paths_of
+from twinledger.client.sending.sender import Sender
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import canonical
 from twinledger.ledger.content.header import Header, commitment
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.services.rendering import content_message
+from twinledger.twins.content.records import PATHS_MAX
 from twinledger.v1 import content_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2 import Error
+from twinledger.v1.twin_service_pb2 import GetTwinResponse
 
 CHAIN = bytes(32)
 PATH = "reported/price"
@@ -102,7 +109,7 @@ class World:
         twin = Twin("pump-7", "", "city", 2, b"", False, None, 1, (), (), contents=self.contents)
         self.reads.twin.return_value = self.reads.complete_twin.return_value = twin
         members: Any = [
-            Member(name, (), (Mock(witness_key=KEYS[name].public_key, previous_key=None),))
+            Member(name, (), (Mock(vouching_keys=[KEYS[name].public_key]),))
             for name in MEMBERS
             if name in self.members
         ]
@@ -226,11 +233,78 @@ async def test_the_own_member_is_added_unless_the_author_is_a_reader(named: Any,
 
 @looped
 async def test_a_new_version_keeps_the_readers_and_refuses_others():
-    content = World((record()[0],), {}).ledger.content
+    content = World((record()[0],), {}, "maker").ledger.content
     (put,) = await content.stage("pump-7", {"price": 1}, dry_run=True)
     assert put.put_content.readers == ["member:maker", "member:utility"]
     with refused(Code.READERS_DIFFER):
         await content.stage("pump-7", {"price": 1}, readers=["member:city"])
+
+
+@pytest.mark.parametrize(
+    ("last", "role", "kept"),
+    [
+        ("maker/admin", Role.ADMIN, False),
+        ("utility/meter", Role.DEVICE, False),
+        ("utility/anna", Role.OPERATOR, True),
+    ],
+)
+@looped
+async def test_readers_that_a_squatter_chose_must_be_named(last: Any, role: Role, kept: bool):
+    content, _ = record()
+    world = World((replace(content, origin=replace(content.origin, authors=(last,))),), {})
+    world.reads.state_record.return_value = IdentityRecord(last, bytes(32), role).encode()
+    with refused(Code.CONNECTION_LOST if kept else Code.READERS_DIFFER):
+        await world.ledger.content.set("pump-7", {"price": 1})
+    assert bool(world.asked) is kept
+    await world.ledger.content.stage("pump-7", {"price": 1}, readers=["member:maker"], dry_run=True)
+
+
+def stalled(world: World) -> Ledger:
+    """Returns a client that can prove nothing. Only its own node admits to the private value."""
+    ledger, (content,) = world.ledger, world.contents
+    world.reads.complete_twin.side_effect = LedgerError(Code.NOT_CERTIFIED)
+    for (node,) in ledger._session.nodes.by_address():
+        answer = GetTwinResponse(twin={"twin_id": "pump-7"})
+        if node.endpoint.address == world.own:
+            answer.twin.contents.append(content_message(content))
+        node.twins.GetTwin = AsyncMock(return_value=answer)
+    ledger._session.nodes.reached.return_value = 0  # type: ignore[attr-defined]
+    return ledger
+
+
+@looped
+async def test_another_members_node_cannot_deny_that_a_path_is_private():
+    assert await stalled(World((record()[0],), {})).content.private_paths("pump-7") == [PATH]
+
+
+@looped
+async def test_an_erasure_does_not_wait_for_certification(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(Sender, "commit_all", commit := AsyncMock())
+    await stalled(World((record()[0],), {})).content.erase("pump-7", "price")
+    assert commit.call_args.args[0] == [operations.erase_content("pump-7", PATH)]
+
+
+@looped
+async def test_a_full_twin_is_erased_in_transactions_that_fit(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(Sender, "commit_all", commit := AsyncMock())
+    content, _ = record()
+    every = tuple(replace(content, path=f"file/{n}") for n in range(PATHS_MAX))
+    await World(every, {}).ledger.content.erase("pump-7", everything=True)
+    batches = [call.args[0] for call in commit.call_args_list]
+    assert [op.erase_content.path for each in batches for op in each] == [c.path for c in every]
+    assert max(map(len, batches)) * 1_400 < DEFAULT_LIMITS.max_block_work
+
+
+@pytest.mark.parametrize(
+    ("own", "public", "private"),
+    [("utility", False, True), ("utility", True, False), ("maker", True, True)],
+)
+def test_only_its_owner_stops_guarding_a_path_that_it_made_public(
+    own: str, public: bool, private: bool
+):
+    properties = [Mock(section="reported", path="price")] * public
+    twin = Mock(owner="utility", contents=[record(erased_through=3)[0]], properties=properties)
+    assert private_paths_of(twin, own) == [PATH] * private
 
 
 def stated(by: str = "maker", error: str = "", **changes: Any) -> pb.HolderAnswer:
@@ -277,12 +351,17 @@ async def test_a_confirmation_that_the_own_node_lacks_comes_from_the_owners_node
     assert status.holders[0].state is HolderState.DESTROYED
 
 
+@pytest.mark.parametrize("by", [None, "city", "maker"])
 @looped
-async def test_a_member_that_left_still_owes_its_deletion():
+async def test_a_member_that_left_owes_its_deletion_unless_it_had_confirmed(by: str | None):
     content, _ = record(holders=(Holder(MEMBERS[1], 0, 5),))
-    world = World((content,), {"utility": []}, members=("city", "utility"))
+    kept = [stated(by, destroyed=5)] if by else []
+    world = World((content,), {"utility": kept}, members=("city", "utility"))
+    dead: Any = {"height": 9, "witness_keys": [KEYS["maker"].public_key]}
+    world.reads.state_record.side_effect = {b"dead-member/maker": canonical.encode(dead)}.get
     (holder,) = (await world.ledger.content.status("pump-7"))[0].holders
-    assert (holder.state, holder.owes_deletion) == (HolderState.LEFT, True)
+    expected = (HolderState.DESTROYED, False) if by == "maker" else (HolderState.LEFT, True)
+    assert (holder.state, holder.owes_deletion) == expected
 
 
 @pytest.mark.parametrize(

@@ -248,7 +248,7 @@ def test_rows_that_a_record_no_longer_has_are_removed(database, writer):
     consortium = Consortium.decode(dict(story().states[3])[b"consortium"])
     writes = {
         b"consortium": replace(consortium, members=consortium.members[1:]).encode(),
-        b"dead-member/maker": encode(4),
+        b"dead-member/maker": encode({"height": 4, "witness_keys": []}),
         b"policy/pump": None,
     }
     writer.append([replace(story().blocks[4], writes=writes)])
