@@ -269,6 +269,11 @@ def test_an_ambiguous_name_shares_nothing(run: Run) -> None:
     twin = json_of(run, "twin", "get", "offer-2", "--as", "sensors/admin")
     assert (twin["reported"], twin["desired"]) == ({"price": 1}, {})
     json_of(run, "twin", "erase", "offer-2", "--all", "--yes")
+    json_of(run, "twin", "set", "offer-2", "price=3", "--public")
+    json_of(run, "twin", "set", "offer-2", "price=4")
+    assert json_of(run, "twin", "get", "offer-2", "--as", "sensors/admin")["reported"] == {
+        "price": 4
+    }
 
 
 def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:

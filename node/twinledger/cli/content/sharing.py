@@ -29,6 +29,7 @@ _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
     "and is asked to destroy its copies, but nobody can force it."
 )
+_LOOK_SECONDS: Final = 10.0
 _TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
@@ -139,9 +140,12 @@ def erase(
         raise click.UsageError("say what to erase: either a NAME or --all")
 
     async def look(ledger: Ledger) -> tuple[list[Content], list[str]]:
-        await ledger.linearize()
-        contents = await ledger.content.find(twin_id, name)
-        return contents, _unerasable_warnings(await ledger.twins.get(twin_id), name)
+        contents = await ledger.content.find(twin_id, name, allow_uncertified=True)
+        try:
+            twin = await ledger.twins.get(twin_id, timeout_seconds=_LOOK_SECONDS)
+        except LedgerError as error:  # such as while certification stalls; erasing needs none
+            return contents, [f"public values cannot be erased; none was looked for: {error.code}."]
+        return contents, _unerasable_warnings(twin, name)
 
     contents, warnings = connection.run(look)
     if warnings and not contents:

@@ -177,6 +177,11 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
     help="Add to a number; an absent property counts as 0.",
 )
 @holder_options
+@click.option(
+    "--public",
+    is_flag=True,
+    help="Send the values to every member without looking: makes an erased property public.",
+)
 @expected_version_option
 @_OBSERVED
 @dry_run_option
@@ -194,11 +199,14 @@ def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **ty
         raise click.UsageError("say what to change, such as flow=12.5")
     if typed["readers"] and (typed["delete"] or typed["increment"]):
         raise click.UsageError("--for goes with values only, not with --delete or --increment")
+    if typed["readers"] and typed["public"]:
+        raise click.UsageError("pass either --for or --public")
     _update(typed)  # finds mistakes before any node is asked
     twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> None:
-        paths = () if typed["readers"] else await ledger.content.private_paths(twin_id)
+        is_stated = typed["readers"] or typed["public"]
+        paths = () if is_stated else await ledger.content.private_paths(twin_id)
         require_public(typed, paths, "delete", "increment")
         puts: list[Operation] = []
         if typed["readers"] or any(private_arguments(typed, name, paths) for name in _VALUED):

@@ -264,7 +264,8 @@ def stalled(world: World) -> Ledger:
     ledger, (content,) = world.ledger, world.contents
     world.reads.complete_twin.side_effect = LedgerError(Code.NOT_CERTIFIED)
     for (node,) in ledger._session.nodes.by_address():
-        answer = GetTwinResponse(twin={"twin_id": "pump-7"})
+        answer = GetTwinResponse()
+        answer.twin.twin_id = "pump-7"
         if node.endpoint.address == world.own:
             answer.twin.contents.append(content_message(content))
         node.twins.GetTwin = AsyncMock(return_value=answer)
