@@ -2192,9 +2192,8 @@ class Transaction:
         need(name in consortium["members"])
         member = consortium["members"].pop(name)
         self.bury(member["admins"].values())
-        kinds = (("witness_key", "disqualified"), ("previous_key", "previous_disqualified"))
-        nodes = member["nodes"].values()
-        keys = [node[key] for node in nodes for key, bad in kinds if node[key] and not node[bad]]
+        signers = [each for n in member["nodes"].values() for each in (n, n.get("previous"))]
+        keys = [each["witness_key"] for each in signers if each and not each["disqualified"]]
         self.put(f"dead-member/{name}", {"height": self.height, "witness_keys": keys})
         for node_id, node in member["nodes"].items():
             self.leave(consortium, name, node_id, node)
