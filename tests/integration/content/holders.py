@@ -29,6 +29,9 @@ PROGRAM = (str(Path(__file__).with_name("faulty_holder.py")),)
 FILE = os.urandom(4 * CHUNK_BYTES + 7)
 """Five chunks, of which a faulty holder sends the first two."""
 
+TRAILING = 5
+"""The blocks before a snapshot that a faulty holder still sends one by one."""
+
 Result = TypeVar("Result")
 
 
@@ -119,14 +122,19 @@ class Holders:
         until(lambda: any(each.complete for each in self.items(member, twin_id)))
         until(lambda: self.stored(member, twin_id) == FILE)
 
+    def log(self, member: str) -> str:
+        return (self.folder(member) / "node.log").read_text()
+
     def warnings(self, member: str) -> str:
         with self.client(member) as ledger:
             return " ".join(ledger.status().warnings)
 
 
 @contextmanager
-def running_holders(folder: Path, *, insecure: bool = False) -> Iterator[Holders]:
-    settings = {"storage": {"min_free_mib": 1}, "content": {"margin_mib": 0}}
+def running_holders(
+    folder: Path, *, insecure: bool = False, storage: dict[str, int] | None = None
+) -> Iterator[Holders]:
+    settings = {"storage": {"min_free_mib": 1, **(storage or {})}, "content": {"margin_mib": 0}}
     devnet = Devnet(create(folder / "devnet", 4, settings=settings, insecure=insecure))
     with Links(devnet.layout) as links:
         try:

@@ -6,8 +6,10 @@ Nothing acknowledged is lost, and nothing reaches a node that is not named.
 import asyncio
 import os
 import shutil
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 import grpc
@@ -35,6 +37,7 @@ from twinledger.credentials.channels import open_channel
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.credentials.node_keys import read_transports
 from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.twins.access_rules import Permission
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 
 pytestmark = pytest.mark.full
@@ -161,6 +164,43 @@ def test_a_holder_that_rebuilds_its_chain_keeps_what_it_was_given_later(holders)
         holders.up()
         until(lambda: states(author, twin_id)[THIRD] == "holds")
     assert holders.served(AUTHOR, twin_id) == fetches
+
+
+def test_a_holder_that_drips_loses_its_turn_to_the_next(holders):
+    twin_id = holders.new_twin()
+    attach(holders, twin_id, READER)
+    holders.kill(THIRD)  # it then remembers no failure, and asks the author's node first
+    with holders.fault(THIRD, "impatient"):
+        holders.up()
+    with holders.client(AUTHOR) as author, holders.fault(AUTHOR, "drip"):
+        author.content.share(twin_id, "scan", readers(THIRD))
+        holders.await_file(THIRD, twin_id)
+    assert THIRD in dict(holders.served(READER, twin_id))
+
+
+def test_an_owner_that_holds_nothing_collects_confirmations_also_after_a_restart(holders):
+    with holders.client(OUTSIDER) as owner, holders.client(AUTHOR) as author:
+        owner.submit(op.create_twin("lent"))
+        owner.access.grant("lent", f"member:{AUTHOR}", [Permission.READ, Permission.WRITE])
+        attach(holders, "lent", READER)
+        holders.kill(READER)
+        author.content.erase("lent", "scan")
+        until(lambda: AUTHOR in holders.store(OUTSIDER).kept_statements("lent", "file/scan"))
+    time.sleep(1)  # or the node would execute the erasure again
+    holders.kill(OUTSIDER)
+    holders.up()
+    until(lambda: READER in holders.store(OUTSIDER).kept_statements("lent", "file/scan"))
+
+
+def test_a_member_cannot_leave_a_file_to_holders_that_do_not_have_it_yet(holders):
+    twin_id = holders.new_twin()
+    with holders.client(AUTHOR) as author:
+        leave = partial(author.content.unshare, twin_id, "scan", readers(AUTHOR))
+        with holders.fault(AUTHOR, "stall"):
+            attach(holders, twin_id, READER, copies=1)
+            assert code_of(leave) is Code.CONTENT_UNAVAILABLE
+        until(leave)
+    assert holders.stored(READER, twin_id) == FILE
 
 
 def test_a_node_cannot_fetch_under_another_nodes_name(holders):

@@ -9,7 +9,13 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_table,
+    print_warnings,
+    warnings_json,
+)
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
 from twinledger.consortium.recovery.file import RecoveryFile
@@ -233,9 +239,16 @@ def apply(
     recovery = read_recovery(file)
     with storage_errors():
         fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
+    warning = (
+        "The fresh node has no private values or files. If your member's old node has the folders "
+        f"content and content-keys, move both into {folder} before the first start. What no "
+        "member moves is lost (docs/operations/content.md)."
+    )
     if as_json:
-        print_json({"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height})
+        made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
+        print_json(made | warnings_json([warning]))
     else:
+        print_warnings([warning])
         click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
         click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
 

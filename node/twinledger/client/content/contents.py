@@ -20,7 +20,7 @@ from twinledger.client.content.private_paths import (
     private_paths_of,
 )
 from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
-from twinledger.client.content.status import Inquiry, witness_keys
+from twinledger.client.content.status import Inquiry, require_handed_over, witness_keys
 from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
@@ -35,6 +35,7 @@ from twinledger.ledger.content.reference import FILE, Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.twins.content.records import Content
+from twinledger.twins.content.rights import holders_of
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 _POLL_SECONDS_MIN: Final = 0.1
@@ -325,10 +326,15 @@ class Contents:
     ) -> TransactionReceipt | Simulation:
         """Removes readers, and asks a member that has none left to destroy its copies.
 
-        What they have read cannot be taken back. Otherwise it is as `share`.
+        What they have read cannot be taken back. The own member cannot be removed before a
+        remaining holder has the content (CONTENT_UNAVAILABLE). Otherwise it is as `share`.
         """
         contents = await self._changeable(twin_id, name, timeout_seconds)
-        changes = _sharing(twin_id, contents, frozenset(readers), adding=False)
+        removed, own = frozenset(readers), self._opener.holders.own
+        changes = _sharing(twin_id, contents, removed, adding=False)
+        if own in holders_of(removed):
+            for status in await self.status(twin_id, name, timeout_seconds=timeout_seconds):
+                require_handed_over(status, own, removed)
         return await self._apply(changes, authors, dry_run, timeout_seconds)
 
     async def erase(

@@ -4,7 +4,7 @@ The ledger's record says who should hold or destroy what. A node that relays sta
 withhold them, but it cannot make a deletion seem confirmed.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
@@ -20,6 +20,7 @@ from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.twins.content.records import Content, Holder
+from twinledger.twins.content.rights import holders_of
 from twinledger.v1.content_pb2 import HolderStatement
 from twinledger.v1.content_service_pb2 import GetContentStatusRequest, HolderAnswer
 
@@ -131,6 +132,24 @@ class Inquiry:
             except LedgerError as error:
                 failure = error
         raise failure
+
+
+def require_handed_over(status: ContentStatus, own: str, removed: Collection[str]) -> None:
+    """Refuses to remove the own member while it has the newest version and no other that stays.
+
+    Raises:
+        LedgerError: CONTENT_UNAVAILABLE.
+    """
+    content = status.content
+    staying = holders_of(set(content.readers).difference(removed))
+    having = {
+        each.member
+        for each in status.holders
+        if each.statement and each.statement.holds >= content.number
+    }
+    if own in having and own not in staying and staying and having.isdisjoint(staying):
+        detail = f"{own} would destroy {content.reference}, which no remaining holder has yet"
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, detail)
 
 
 def _is_accounted_for(status: HolderStatus) -> bool:

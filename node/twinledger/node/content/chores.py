@@ -1,12 +1,13 @@
 """A fair queue of background work that is repeated, with growing pauses, until it succeeds.
 
 Each party has workers of its own, so one member's content cannot delay another's. A chore is only a
-key: it is queued at most once, and finds out from the state what is still to do.
+key: it is queued at most once, and finds out from the state what is still to do. One that
+finds no room is dropped, so its owner must look for such work again now and then.
 """
 
 import asyncio
 import logging
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeVar
@@ -17,6 +18,8 @@ from twinledger.ledger.errors import LedgerError
 FIRST_PAUSE_S: Final = 0.2
 LAST_PAUSE_S: Final = 120.0
 _GROWTH: Final = 1.5
+WAITING_MAX: Final = 32_768
+"""The chores of one party that wait or pause. A member can commit to content that never comes."""
 
 Key = TypeVar("Key", bound=Hashable)
 
@@ -34,7 +37,8 @@ class Chores(Generic[Key]):
     _workers: dict[str, set[asyncio.Task[None]]] = field(default_factory=dict)
     _running: dict[Key, bool] = field(default_factory=dict)
     """The chores under way, and whether each was added again meanwhile."""
-    _pauses: dict[Key, tuple[float, asyncio.TimerHandle]] = field(default_factory=dict)
+    _pauses: dict[Key, tuple[float, asyncio.TimerHandle, str]] = field(default_factory=dict)
+    _pausing: Counter[str] = field(default_factory=Counter)
     _closed: bool = False
 
     def add(self, party: str, key: Key) -> None:
@@ -43,6 +47,8 @@ class Chores(Generic[Key]):
             return
         if key in self._running:
             self._running[key] = True
+            return
+        if key not in self._pauses and self.queued(party) + self._pausing[party] >= WAITING_MAX:
             return
         self._queues.setdefault(party, OrderedDict())[key] = None
         workers = self._workers.setdefault(party, set())
@@ -56,7 +62,7 @@ class Chores(Generic[Key]):
     async def close(self) -> None:
         """Ends all work for good."""
         self._closed = True
-        for _, timer in self._pauses.values():
+        for _, timer, _ in self._pauses.values():
             timer.cancel()
         await cancel_and_wait(*(task for tasks in self._workers.values() for task in tasks))
 
@@ -71,9 +77,11 @@ class Chores(Generic[Key]):
         self._workers[party] -= {asyncio.current_task()}
 
     async def _do(self, party: str, key: Key) -> None:
-        pause_s, timer = self._pauses.pop(key, (FIRST_PAUSE_S / _GROWTH, None))
-        if timer is not None:
+        pause_s = FIRST_PAUSE_S / _GROWTH
+        if key in self._pauses:
+            pause_s, timer, pausing = self._pauses.pop(key)
             timer.cancel()
+            self._pausing[pausing] -= 1
         self._running[key] = False
         done = await succeeds(self.work(party, key))
         if self._running.pop(key):
@@ -81,7 +89,8 @@ class Chores(Generic[Key]):
         elif not done:
             pause_s = min(pause_s * _GROWTH, LAST_PAUSE_S)
             timer = asyncio.get_running_loop().call_later(pause_s, self.add, party, key)
-            self._pauses[key] = pause_s, timer
+            self._pauses[key] = pause_s, timer, party
+            self._pausing[party] += 1
 
 
 async def succeeds(work: Awaitable[object]) -> bool:

@@ -20,6 +20,7 @@ from itertools import islice
 from typing import Final, TypeVar
 
 from twinledger.consensus import NodeId
+from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.content.reference import Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.readers import lift_limits
@@ -103,6 +104,8 @@ class Reconciler:
 
     def executed(self, written: Collection[bytes]) -> None:
         """Notes the state keys that a block wrote."""
+        if CONSORTIUM_KEY in written:  # a holder may have left, or may sign with another key
+            self._pass_due.set()
         for key in [key for key in written if key.startswith((CONTENTS, CONTENT_VERSIONS))]:
             if len(self._written) < _BACKLOG_MAX:
                 self._written[key] = None

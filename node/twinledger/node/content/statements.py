@@ -2,7 +2,7 @@
 
 A confirmation is a statement that its holder has destroyed what it was asked to. The other holders
 and the node of the twin's owner collect it unasked, so that it outlives a holder that is down or
-has left.
+has left. They collect it again once its holder has another witness key.
 """
 
 import asyncio
@@ -50,13 +50,16 @@ class Statements:
         """Prepares the collecting of confirmations."""
         self.chores = Chores(self._collect, workers_each=1)
 
-    async def own(self, path: TwinPath, party: str) -> HolderStatement:
+    async def own(self, path: TwinPath) -> HolderStatement:
         """Returns this node's statement, after destroying whatever is due.
 
         Raises:
             LedgerError: CONTENT_NOT_FOUND if the path's record does not name this member.
         """
         holdings = self.holdings
+        content = await holdings.check(_PARTY, lambda state: find_content(state, *path))
+        # Whoever asks: a member could have every other node ask about its own longest path.
+        party = f"state/{content.provider if content else ''}"
         survey = await self.reconciler.tidy(path, party)
         holder = survey.content.holder(holdings.member) if survey.content else None
         if holder is None:
@@ -81,8 +84,7 @@ class Statements:
         content = await self.holdings.check(_PARTY, lambda state: find_content(state, *path))
         if content is None:
             return []
-        party = f"state/{content.provider}"
-        return await asyncio.gather(*(self._answer(path, each, party) for each in content.holders))
+        return await asyncio.gather(*(self._answer(path, each) for each in content.holders))
 
     def collect(self, content: Content) -> None:
         """Has the confirmations collected that the other members in a record owe."""
@@ -91,12 +93,12 @@ class Statements:
                 path = TwinPath(content.twin_id, content.path)
                 self.chores.add(holder.member, (path, holder.member))
 
-    async def _answer(self, path: TwinPath, holder: Holder, party: str) -> HolderAnswer:
+    async def _answer(self, path: TwinPath, holder: Holder) -> HolderAnswer:
         answer = HolderAnswer(member=holder.member)
         try:
             async with asyncio.timeout(ANSWER_S):
                 if holder.member == self.holdings.member:
-                    answer.statement.CopyFrom(await self.own(path, party))
+                    answer.statement.CopyFrom(await self.own(path))
                 else:
                     answer.statement.CopyFrom(await self._ask(path, holder))
         except TimeoutError:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from twinledger.consortium.identities import find_identity
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
@@ -71,7 +72,10 @@ def fate_of(
             return Fate.ERASED
         if not content.erased and not may_hold(content, member, content.number):
             return Fate.UNWANTED
-    return Fate.UNWANTED if now_us > staged.expires_at_us + EXPIRY_MARGIN_US else Fate.KEEP
+    author = find_identity(state, item.reference.author)
+    revoked = author is not None and author.revoked  # its stagings may fill its member's quota
+    expired = now_us > staged.expires_at_us + EXPIRY_MARGIN_US
+    return Fate.UNWANTED if revoked or expired else Fate.KEEP
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,11 +1,13 @@
 """Private values and files over REST: readers get them, and the mirror keeps nothing of them."""
 
 from contextlib import aclosing
+from pathlib import Path
 
 import pytest
 import requests
 from sqlalchemy import select
 
+from tests.integration.content.test_secrecy import on_disk
 from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
 from tests.user import until
 from twinledger.client import operations as op
@@ -77,6 +79,24 @@ def test_no_table_and_no_twin_has_anything_of_the_content(rig, vault):
     assert ("vault", "reported/price") in [row[:2] for row in rows["contents"]]
     assert MARKER not in repr([list(map(tuple, each)) for each in rows.values()])
     assert MARKER not in rig.request(vault).text + rig.request(f"{vault}/history").text
+
+
+@pytest.mark.full
+def test_no_file_of_the_mirror_or_its_node_has_what_was_read_and_then_erased(rig):
+    marker = "marker-0d41aa97"
+    rig.write(op.create_twin("purged", set={"label": "a public label"}))
+    private(rig, "purged", marker)
+    attach(rig, "purged", "scan", marker.encode() * 100_000)
+    assert rig.get("/twins/purged/values/price", READER)["value"] == marker
+    assert marker in rig.request("/twins/purged/files/scan", READER).text
+    rig.wait_for(rig.ledger.content.erase("purged", everything=True).height)
+    assert all(each.settled for each in rig.ledger.content.wait("purged"))
+    folders = [rig.logins.parent]
+    if rig.database_url.startswith("sqlite"):
+        folders.append(Path(rig.database_url.removeprefix("sqlite:///")).parent)
+    for disk in map(on_disk, folders):
+        assert b"a public label" in disk, "the search would not find it"
+        assert marker.encode() not in disk
 
 
 def test_only_pictures_and_pdfs_keep_their_type_and_nothing_may_run_or_be_cached(rig):

@@ -26,6 +26,26 @@ async def test_a_party_whose_chores_hang_delays_no_other() -> None:
 
 
 @looped
+async def test_a_party_whose_chores_never_succeed_fills_only_its_own_room(monkeypatch) -> None:
+    monkeypatch.setattr(module, "WAITING_MAX", 2)
+    begun = list[str]()
+
+    async def fail(_party: str, key: str) -> bool:
+        begun.append(key)
+        return False
+
+    chores = Chores(fail, workers_each=1)
+    for key in "abc":
+        chores.add("hostile", key)
+    await until(lambda: "b" in begun)
+    chores.add("hostile", "d")
+    chores.add("honest", "e")
+    await until(lambda: begun.count("b") > 1)
+    assert set(begun) == set("abe")
+    await chores.close()
+
+
+@looped
 async def test_a_chore_is_repeated_until_it_succeeds_whatever_it_raises(
     monkeypatch, caplog
 ) -> None:

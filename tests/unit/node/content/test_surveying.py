@@ -5,10 +5,11 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import UTILITY, Chain
+from tests.unit.execution.chain import UTILITY, Chain, signer
 from twinledger.client import operations as op
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.roles import Role
 from twinledger.node.content import surveying
 from twinledger.node.content.surveying import EXPIRY_MARGIN_US, Survey, TwinPath
 from twinledger.storage.content.store import Listing
@@ -52,6 +53,17 @@ def test_a_staging_goes_only_after_it_expired_and_never_once_it_is_committed(cha
     assert survey(chain, committed, abandoned, now_us=EXPIRY_US + EXPIRY_MARGIN_US).tidy
     late = survey(chain, committed, abandoned, now_us=EXPIRY_US + EXPIRY_MARGIN_US + 1)
     assert (late.erased, late.unwanted) == ([], [abandoned])
+
+
+def test_a_staging_goes_once_its_author_is_revoked(chain):
+    device = signer("utility/device")
+    admit = op.admit_identity(device.identity, device.key.public_key, Role.DEVICE)
+    assert chain.submit(admit).committed
+    reference = Reference(*PRICE, device.identity, os.urandom(32))
+    item = Listing(reference, Staged(reference, BOTH, 0, EXPIRY_US), complete=False)
+    assert survey(chain, item).tidy
+    assert chain.submit(op.revoke_identity(device.identity)).committed
+    assert survey(chain, item).unwanted == [item]
 
 
 def test_a_node_that_has_not_yet_seen_itself_added_destroys_nothing_without_a_fresh_state(chain):
