@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.receipt import Receipt, Refusal, firings, stored_detail
+from twinledger.ledger.receipt import EventKind, Receipt, Refusal, firings, stored_detail
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.schema import Values
@@ -103,9 +103,9 @@ class HistoryRows:
             operation = read_operation(message, WIDEST_LIMITS).value
             authors, observed_us = by[0], observed_at_us(message)
             key = (event.subject, event.version)
-            self.updates.append(
-                (*key, event.kind.value, height, index, number, authors, observed_us, block_time_us)
-            )
+            path = message.put_content.path if event.kind is EventKind.CONTENT_PUT else None
+            row = (*key, event.kind.value, height, index, number, authors, observed_us)
+            self.updates.append((*row, block_time_us, path))
             time_us = block_time_us if observed_us is None else observed_us
             updates.append(Update(*key, operation, (time_us, authors, observed_us, *source[1:])))
             if type(operation) is Record:

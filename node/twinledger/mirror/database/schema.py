@@ -27,7 +27,7 @@ from sqlalchemy import (
     true,
 )
 
-VERSION: Final = 4
+VERSION: Final = 5
 """Raise it with every change of the tables."""
 
 TEXT_PREFIX: Final = 64
@@ -300,7 +300,17 @@ updates: Final = _table(
     _required("authors"),
     Column("observed_at_us", BigInteger),
     _required("block_time_us", BigInteger),
+    Column("content_path", _NAME),
     Index("updates_by_height", "height", "transaction_index", "operation_index"),
+)
+_IS_PUT: Final = updates.c.content_path.is_not(None)
+Index(
+    "puts_by_path",
+    updates.c.twin_id,
+    updates.c.content_path,
+    updates.c.version,
+    sqlite_where=_IS_PUT,
+    postgresql_where=_IS_PUT,
 )
 _IS_EVENT: Final = updates.c.kind == "EVENT_RAISED"
 Index(

@@ -147,13 +147,13 @@ def _contents(moment: Moment, twin_id: TwinId) -> list[Content]:
     """Returns the records of private values and files, each with its version of a moment."""
     leaves = leaf_records(moment.view.state.scan, twin_id, [CONTENT])
     every: list[Content] = twin_content(twin_id, leaves)[CONTENT.plural]
-    contents = [each for each in every if _is_reached(moment, each.origin)]
-    later = {each.path: each for each in every if not _is_reached(moment, each.origin)}
-    puts = history.puts(moment.view, twin_id, moment.time_us)
-    while later and (update := next(puts, None)):
-        if content := later.pop(update.operation.put_content.path, None):
-            contents.append(history.as_put_by(update, content))
-    return sorted(contents, key=attrgetter("path"))
+    contents = (
+        each
+        if _is_reached(moment, each.origin)
+        else history.last_put(moment.view, each, moment.time_us)
+        for each in every
+    )
+    return sorted(filter(None, contents), key=attrgetter("path"))
 
 
 def _is_reached(moment: Moment, origin: Origin) -> bool:

@@ -107,18 +107,19 @@ def raised(
     return list(_entries(view, twin.twin_id, list(islice(readable, limit))))
 
 
-def puts(view: View, twin_id: str, until_us: int | None) -> Iterator[TwinUpdate]:
-    """Yields a twin's latest puts of content up to an effective time, ignoring rights."""
+def last_put(view: View, content: Content, until_us: int | None) -> Content | None:
+    """Returns a path's record with its last version up to an effective time, ignoring rights."""
     query = _locations().where(
-        _UPDATES.twin_id == twin_id,
+        _UPDATES.twin_id == content.twin_id,
+        _UPDATES.content_path == content.path,
         _UPDATES.height <= view.height,
-        _UPDATES.kind == EventKind.CONTENT_PUT.value,
     )
     if until_us is not None:
         time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
         query = query.where(time_us <= clamped(until_us)).order_by(time_us.desc())
-    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(PAGE_MAX))
-    yield from map(TwinUpdate.from_message, _read(view, rows))
+    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(1))
+    message = next(_read(view, rows), None)
+    return message and as_put_by(TwinUpdate.from_message(message), content)
 
 
 def as_put_by(update: TwinUpdate, content: Content) -> Content:

@@ -5,7 +5,7 @@ from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.mirror.reading import contents
+from twinledger.mirror.reading import contents, details, history
 from twinledger.mirror.reading.view import View
 
 PRICE = "reported/price"
@@ -40,3 +40,18 @@ def test_a_visitor_gets_only_versions_that_its_own_member_and_the_mirrors_may_ho
         assert mirrored.rows("SELECT version, readers, erased FROM contents") == [(3, "", True)]
         holders = mirrored.rows("SELECT member, since, asked FROM content_holders ORDER BY member")
         assert holders == [("maker", 0, 5), ("utility", 0, 6)]
+
+
+def test_the_past_has_a_value_however_often_another_was_set_after_it(tmp_path, monkeypatch):
+    def put(path: str, number: int):
+        return op.put_content("pump", path, bytes([number]) * 32, OWN, observed_at=number)
+
+    monkeypatch.setattr(history, "PAGE_MAX", 2)
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        pulses = [put("reported/pulse", number) for number in (3, 4, 5)]
+        mirrored.run(op.create_twin("pump", observed_at=1), put(PRICE, 2), *pulses)
+        mirrored.run(put(PRICE, 6), put("reported/later", 7))
+        with mirrored.database.reading(None) as connection:
+            twin = details.get(View.open(connection, UTILITY.identity, START_US), "pump", time_us=5)
+    versions = {each.path: each.number for each in twin.contents}
+    assert versions == {PRICE: 2, "reported/pulse": 5}
