@@ -162,10 +162,11 @@ def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
 
 
 async def chunks(
-    mirror: Mirror, identity: str, reference: Reference
+    mirror: Mirror, identity: str, reference: Reference, first_chunk: int = 0
 ) -> AsyncGenerator[bytes, None]:
     """Yields a version's verified chunks, each only if the identity may still read it."""
-    async with aclosing(mirror.follower.ledger.content.read(reference)) as stream:
+    stream = mirror.follower.ledger.content.read(reference, first_chunk=first_chunk)
+    async with aclosing(stream):
         while True:
             await mirror.ask(identity, permit, reference, _member(mirror))
             with as_mirror():

@@ -174,3 +174,20 @@ def test_a_download_that_fails_midway_cannot_look_whole(rig, vault, monkeypatch)
     monkeypatch.setattr(contents, "chunks", failing)
     with pytest.raises(requests.RequestException):
         rig.request(f"{vault}/files/long.bin")
+
+
+def test_a_download_continues_with_a_range_unless_the_file_is_another(rig, vault):
+    def get(span: str, by: str | None = None, **more: str) -> requests.Response:
+        headers = {"Range": f"bytes={span}", **more}
+        return rig.request(f"{vault}/files/long.bin", by, headers=headers)
+
+    start = get("2-5")
+    assert (start.status_code, start.content) == (206, LONG[2:6])
+    assert start.headers["Content-Range"] == f"bytes 2-5/{len(LONG)}"
+    assert get("6-", **{"If-Range": start.headers["ETag"]}).content == LONG[6:]
+    assert get("-3").content == get(f"{len(LONG) - 3}-{2**62}").content == LONG[-3:]
+    other = get("6-", **{"If-Range": '"another"'})
+    assert (other.status_code, other.content) == (200, LONG)
+    beyond = get(f"{len(LONG)}-")
+    assert (beyond.status_code, beyond.headers["Content-Range"]) == (416, f"bytes */{len(LONG)}")
+    assert get(f"{len(LONG)}-", OTHER).status_code == 403  # or it would tell the size
