@@ -226,6 +226,14 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
     assert "secret" not in run("twin", "history", *other, "--json").output
 
 
+def test_a_twin_is_created_with_private_values_or_not_at_all(run: Run) -> None:
+    create = ("twin", "create", "patient-4", "pulse=secret-8")
+    assert code(run, *create, "--for", "member:nobody") == "BAD_READERS"
+    json_of(run, *create, *FOR_MAINTENANCE)
+    assert json_of(run, "twin", "get", "patient-4")["reported"] == {"pulse": "secret-8"}
+    assert "secret" not in run("twin", "history", "patient-4", "--as", "sensors/admin").output
+
+
 def test_a_file_is_fetched_by_its_readers_and_replaces_nothing(run: Run, tmp_path: Path) -> None:
     source, folder = tmp_path / "plan.txt", tmp_path / "out"
     folder.mkdir()

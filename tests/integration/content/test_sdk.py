@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from google.protobuf.message import Message
@@ -29,7 +30,8 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
-from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.client.content.resuming import Seed
+from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.v1.content_service_pb2 import ReadContentRequest
 
 DATA = os.urandom(2 * CHUNK_BYTES + 5)
@@ -148,6 +150,35 @@ async def test_a_broken_upload_continues_where_it_stopped(proxy: LyingNode):
         assert (breaks, sent) == ([], [CHUNK_BYTES, 2 * CHUNK_BYTES, len(DATA)])
         (file,) = await ledger.content.files("pump-5")
         assert (file.path, file.size, file.media_type) == ("file/a.png", len(DATA), "image/png")
+
+
+@looped
+async def test_a_later_client_continues_an_upload_and_keeps_no_salt(proxy: LyingNode, tmp_path):
+    phases: list[Phase] = []
+    options = {"name": "a", "resume_folder": tmp_path}
+
+    async with connected(proxy) as ledger:
+        await ledger.twins.create("pump-9")
+        stopped = patch.object(Seed, "destroy", side_effect=InterruptedError)
+        with stopped, pytest.raises(InterruptedError):
+            await ledger.content.attach("pump-9", DATA, **options)
+    async with connected(proxy) as ledger:
+        await ledger.content.attach(
+            "pump-9", DATA, progress=lambda each: phases.append(each.phase), **options
+        )
+        assert (set(phases), [*tmp_path.iterdir()]) == ({Phase.HASHING}, [])
+        await ledger.content.attach("pump-9", DATA, **options)  # no CONTENT_REPEATED
+
+
+def test_a_salt_repeats_only_for_the_same_bytes_and_readers(tmp_path: Path):
+    def salt(raw: bytes, *readers: str) -> bytes:
+        return Seed(tmp_path, *readers).salted(Header.describe([raw])).salt
+
+    first = salt(b"a", "member:maker")
+    assert first == salt(b"a", "member:maker")
+    assert first not in (salt(b"b", "member:maker"), salt(b"a", "member:rival"))
+    Seed(tmp_path, "member:maker").destroy()
+    assert first != salt(b"a", "member:maker")
 
 
 @looped

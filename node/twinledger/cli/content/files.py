@@ -1,5 +1,6 @@
 """`twin attach`, `twin files` and `twin fetch`."""
 
+import os
 from pathlib import Path
 
 import click
@@ -66,7 +67,8 @@ def attach(
 ) -> None:
     """Attaches a file to a twin, or a new version of it. Only its readers' nodes get it.
 
-    Without --for, a new file is for your own member alone.
+    Without --for, a new file is for your own member alone. If this is interrupted, run it again: it
+    continues.
     """
     authors, public_name = authors_of(connection, also), _public_name(source, name)
 
@@ -81,6 +83,7 @@ def attach(
                 copies=copies or 0,
                 expected_version=expected_version,
                 progress=progress,
+                resume_folder=_resume_folder(),
                 dry_run=dry_run,
             )
         result = await submit_or_simulate(ledger, [put], authors, dry_run=dry_run)
@@ -88,6 +91,13 @@ def attach(
         print_result(result, warnings, as_json=as_json, notes=reader_lines([put]))
 
     connection.run(work)
+
+
+def _resume_folder() -> Path | None:
+    """Returns the user's folder for unfinished uploads: in a cache, which backups leave out."""
+    default = os.path.expanduser("~/.cache")  # noqa: PTH111 - this does not fail without a home
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or default)
+    return cache / "twinledger" / "uploads" if cache.is_absolute() else None
 
 
 def _public_name(source: Path, name: str | None) -> str:

@@ -24,12 +24,14 @@ from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_o
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import Command, expected_version_option, json_option
+from twinledger.cli.shell.output import print_warnings
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
     DoesNotFit,
     Ledger,
+    LedgerError,
     Operation,
     Simulation,
     Subject,
@@ -38,9 +40,11 @@ from twinledger.client import (
 )
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
+from twinledger.twins.models.records import CHECKED_PREFIX
 
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
+_COPIES_ALONE: Final = "--copies is for private values; name their readers with --for"
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
 _DESIRED = click.option(
@@ -126,6 +130,7 @@ async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list
     cls=ExampledCommand,
     example="""
 twinledger twin create pump-7 flow=12.5 state=on --model Pump
+twinledger twin create patient-3 vitals/pulse=72 --for member:maintenance
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
@@ -138,23 +143,69 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
     "registered model such as dtmi:maker:Pump;1, which every write must then fit.",
 )
 @_DESIRED
+@holder_options
 @_OBSERVED
-@submits
-def create(
-    twin_id: str,
-    values: tuple[str, ...],
-    model: str,
-    desired: tuple[str, ...],
-    observed_at: int | None,
-) -> Operation:
-    """Creates a twin, owned by the member that signs."""
+@dry_run_option
+@json_option
+@connection_options
+def create(*, dry_run: bool, as_json: bool, connection: Connection, **typed: Any) -> None:
+    """Creates a twin, owned by the member that signs.
+
+    With --for all its values are private, and follow in a second transaction.
+    """
+    if typed["readers"] and not any(typed[name] for name in _VALUED):
+        raise click.UsageError("--for makes values private, not the twin; name at least one")
+    if typed["copies"] and not typed["readers"]:
+        raise click.UsageError(_COPIES_ALONE)
+    _creation(typed)  # finds mistakes before any node is asked
+
+    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        return await as_meant(
+            ledger,
+            typed,
+            lambda meant: submit_or_simulate(ledger, [_creation(meant)], (), dry_run=dry_run),
+        )
+
+    if typed["readers"]:
+        connection.run(lambda ledger: _create_private(ledger, typed, dry_run, as_json))
+    else:
+        print_result(connection.run(send), [], as_json=as_json)
+
+
+def _creation(typed: Mapping[str, Any]) -> Operation:
     return operations.create_twin(
-        twin_id,
-        model=model,
-        set=assignments(values),
-        desired=assignments(desired),
-        observed_at=observed_at,
+        typed["twin_id"],
+        model=typed["model"],
+        set=assignments(typed["values"]),
+        desired=assignments(typed["desired"]),
+        observed_at=typed["observed_at"],
     )
+
+
+async def _create_private(
+    ledger: Ledger, typed: Mapping[str, Any], dry_run: bool, as_json: bool
+) -> None:
+    """Creates an empty twin and then puts its values, since content is staged for a twin."""
+    twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
+    if typed["model"].startswith(CHECKED_PREFIX):
+        typed = await fitted_to_model(ledger, typed, strict=True)
+    # A mistake should leave no empty twin behind.
+    await ledger.simulate(empty)
+    puts = await _stage(ledger, typed, dry_run=True)
+    result: TransactionReceipt | Simulation = await ledger.simulate(empty, *puts)
+    warnings = []
+    if not dry_run:
+        await ledger.submit(empty)
+        try:
+            puts = await _stage(ledger, typed, dry_run=False)
+            result = await ledger.submit(*puts)
+        except LedgerError:
+            if not as_json:
+                print_warnings([f"{twin_id} was created. To try its values again, use `set`."])
+            raise
+        paths = [each.put_content.path for each in puts]
+        warnings = await policy_warnings(ledger, twin_id, paths, typed["readers"])
+    print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
 
 
 @click.command(
@@ -213,7 +264,7 @@ def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **ty
             plain, puts = await _staged(ledger, typed, paths, dry_run=dry_run)
             result = await submit_or_simulate(ledger, [*plain, *puts], (), dry_run=dry_run)
         elif typed["copies"]:
-            raise click.UsageError("--copies is for private values; name their readers with --for")
+            raise click.UsageError(_COPIES_ALONE)
         else:
             result = await as_meant(
                 ledger,
@@ -252,17 +303,23 @@ async def _staged(
     # The ledger cannot check a private value, so a mistake must be caught here.
     hidden = await fitted_to_model(ledger, {**typed, **private}, strict=True)
     plain = [_update(await fitted_to_model(ledger, {**typed, **public}))] if is_mixed else []
-    puts = await ledger.content.stage(
+    version = None if is_mixed else typed["expected_version"]
+    return plain, await _stage(ledger, hidden, version, dry_run=dry_run)
+
+
+async def _stage(
+    ledger: Ledger, typed: Mapping[str, Any], expected_version: int | None = None, *, dry_run: bool
+) -> list[Operation]:
+    return await ledger.content.stage(
         typed["twin_id"],
-        assignments(hidden["values"]),
-        desired=assignments(hidden["desired"]),
+        assignments(typed["values"]),
+        desired=assignments(typed["desired"]),
         readers=typed["readers"],
         copies=typed["copies"] or 0,
-        expected_version=None if is_mixed else typed["expected_version"],
+        expected_version=expected_version,
         observed_at=typed["observed_at"],
         dry_run=dry_run,
     )
-    return plain, puts
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin relate pump-7 feeds tank-1 --devnet D")

@@ -632,6 +632,7 @@ class SyncContents:
         expected_version: int | None = None,
         observed_at: Time | None = None,
         progress: Callable[[Progress], None] | None = None,
+        resume_folder: Path | str | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Attaches a file, given by its path or as bytes; the rest is as in `set`.
@@ -649,6 +650,7 @@ class SyncContents:
                 expected_version=expected_version,
                 observed_at=observed_at,
                 progress=progress,
+                resume_folder=resume_folder,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -665,6 +667,7 @@ class SyncContents:
         expected_version: int | None = None,
         observed_at: Time | None = None,
         progress: Callable[[Progress], None] | None = None,
+        resume_folder: Path | str | None = None,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Operation:
@@ -683,6 +686,7 @@ class SyncContents:
                 expected_version=expected_version,
                 observed_at=observed_at,
                 progress=progress,
+                resume_folder=resume_folder,
                 dry_run=dry_run,
                 timeout_seconds=timeout_seconds,
             )

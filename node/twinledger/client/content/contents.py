@@ -157,16 +157,17 @@ class Contents:
         expected_version: int | None = None,
         observed_at: Time | None = None,
         progress: Callable[[Progress], None] | None = None,
+        resume_folder: Path | str | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Attaches a file, given by its path or as bytes; the rest is as in `set`.
 
         Its `name` is in the ledger, for every member to see, and defaults to the file's own. Its
         `media_type` is guessed by default. `progress` is called in the event loop after each chunk.
+        With a `resume_folder`, which only you may use, a later call continues an unfinished upload.
         """
-        terms = Terms(
-            readers, copies, expected_version, observed_at, timeout_seconds, progress=progress
-        )
+        common = (readers, copies, expected_version, observed_at, timeout_seconds)
+        terms = Terms(*common, progress=progress, resume_folder=resume_folder)
         with file_source(source, name, media_type) as file:
             puts = await self._stager.stage(twin_id, [file], terms)
         return await self._sender.commit_all(puts, timeout_seconds)
@@ -183,13 +184,13 @@ class Contents:
         expected_version: int | None = None,
         observed_at: Time | None = None,
         progress: Callable[[Progress], None] | None = None,
+        resume_folder: Path | str | None = None,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Operation:
         """Does what `attach` does before its transaction, and returns the operation, as `stage`."""
-        terms = Terms(
-            readers, copies, expected_version, observed_at, timeout_seconds, dry_run, progress
-        )
+        common = (readers, copies, expected_version, observed_at, timeout_seconds)
+        terms = Terms(*common, dry_run, progress, resume_folder)
         with file_source(source, name, media_type) as file:
             return (await self._stager.stage(twin_id, [file], terms))[0]
 

@@ -24,6 +24,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap, own_twin, path_of
+from twinledger.client.content.resuming import Seed
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
@@ -161,6 +162,7 @@ class Terms:
     timeout_seconds: float | None
     dry_run: bool = False
     progress: Callable[[Progress], None] | None = None
+    resume_folder: Path | str | None = None
 
     def report(self, progress: Progress) -> None:
         """Passes on the progress, if the caller wants it."""
@@ -190,6 +192,11 @@ class Stager:
         puts: list[Operation] = []
         for source, (readers, erased_through) in zip(sources, plans, strict=True):
             header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
+            seed = None
+            if terms.resume_folder is not None and header.chunk_count > 1:
+                position = (chain_id, twin_id, source.path, author, readers, erased_through)
+                seed = Seed(Path(terms.resume_folder), *position)
+                header = await asyncio.to_thread(seed.salted, header)
             digest = commitment(chain_id, twin_id, source.path, author, header.encode())
             put = operations.put_content(
                 twin_id,
@@ -205,6 +212,8 @@ class Stager:
                 staged = Staged(reference, readers, erased_through, 0)
                 await _Upload(self._session, self._holders, source, header, terms).run(staged)
                 self._private.note(twin_id, [source.path])
+            if seed is not None:
+                await asyncio.to_thread(seed.destroy)
             puts.append(put)
         return puts
 
