@@ -13,7 +13,7 @@ from twinledger.cli.content.rendering import (
     size_text,
     unread_text,
 )
-from twinledger.cli.content.warnings import policy_warnings
+from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import (
     Connection,
@@ -87,7 +87,7 @@ def attach(
                 dry_run=dry_run,
             )
         result = await submit_or_simulate(ledger, [put], authors, dry_run=dry_run)
-        warnings = await policy_warnings(ledger, twin_id, [put.put_content.path], readers)
+        warnings = await put_warnings(ledger, twin_id, [put], readers)
         print_result(result, warnings, as_json=as_json, notes=reader_lines([put]))
 
     connection.run(work)

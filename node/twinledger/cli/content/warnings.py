@@ -8,17 +8,49 @@ from typing import Final
 
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.advice import next_command
-from twinledger.client import Effect, Ledger, LedgerError, Permission, Role, Subject, TwinPolicy
+from twinledger.client import (
+    Effect,
+    Ledger,
+    LedgerError,
+    Operation,
+    Permission,
+    Role,
+    Subject,
+    TwinPolicy,
+)
 from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.twins.access import Access
+from twinledger.twins.content.rights import holders_of
 from twinledger.twins.policy import NO_POLICY
 
 _SEARCH_SECONDS: Final = 5.0
 """How long a warning may hold up a command: the member to be removed could stall the reads."""
 _NAMED_MAX: Final = 5
+
+
+async def put_warnings(
+    ledger: Ledger, twin_id: str, puts: Sequence[Operation], named: Sequence[str]
+) -> list[str]:
+    """Returns warnings about readers that new versions do not reach, named or taken over."""
+    if named:  # the ledger refuses a new reader that has left
+        return await policy_warnings(ledger, twin_id, [x.put_content.path for x in puts], named)
+    holders = holders_of([reader for each in puts for reader in each.put_content.readers])
+    if len(holders) <= 1:
+        return []
+    try:
+        async with asyncio.timeout(_SEARCH_SECONDS):
+            state = await ledger.consortium(allow_uncertified=True)
+    except (LedgerError, TimeoutError):
+        return []
+    return [
+        f"{member} has left the consortium, so it does not get this and keeps no second copy."
+        " Unshare it, and share with another member if you need one (docs/privacy.md)."
+        for member in sorted(holders)
+        if state.consortium.member(member) is None
+    ]
 
 
 async def policy_warnings(

@@ -12,7 +12,7 @@ import click
 from twinledger.cli.content.options import holder_options
 from twinledger.cli.content.rendering import reader_lines
 from twinledger.cli.content.values import private_arguments, require_public
-from twinledger.cli.content.warnings import policy_warnings
+from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.connection import (
     Connection,
@@ -203,8 +203,7 @@ async def _create_private(
             if not as_json:
                 print_warnings([f"{twin_id} was created. To try its values again, use `set`."])
             raise
-        paths = [each.put_content.path for each in puts]
-        warnings = await policy_warnings(ledger, twin_id, paths, typed["readers"])
+        warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
     print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
 
 
@@ -271,8 +270,7 @@ def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **ty
                 typed,
                 lambda meant: submit_or_simulate(ledger, [_update(meant)], (), dry_run=dry_run),
             )
-        put_paths = [each.put_content.path for each in puts]
-        warnings = await policy_warnings(ledger, twin_id, put_paths, typed["readers"])
+        warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
         print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
 
     connection.run(send)

@@ -15,10 +15,10 @@ from twinledger.client.content.holders import Patience
 from twinledger.client.content.opening import Opener, present_holders, put_by
 from twinledger.client.content.private_paths import (
     certified_twin,
-    is_within,
     own_twin,
     private_paths_of,
 )
+from twinledger.client.content.selecting import records_named, sharing_changes
 from twinledger.client.content.staging import Stager, Terms, file_source, value_sources
 from twinledger.client.content.status import Inquiry, require_handed_over, witness_keys
 from twinledger.client.operations import Operation
@@ -266,7 +266,7 @@ class Contents:
         certified, the answer is the word of the own member's node.
         """
         read = self._newest if allow_uncertified else self._twin
-        return _named(await read(twin_id, timeout_seconds), name)
+        return records_named(await read(twin_id, timeout_seconds), name)
 
     async def private_paths(
         self, twin_id: str, *, timeout_seconds: Seconds | None = None
@@ -312,7 +312,7 @@ class Contents:
             # Sharing cannot be taken back, so a name must not reach further than it was meant to.
             choices = " or ".join(f"{top}/{name}" for top in tops)
             raise LedgerError(Code.BAD_REQUEST, f"{name} is ambiguous: name {choices}")
-        changes = _sharing(twin_id, contents, frozenset(readers), adding=True)
+        changes = sharing_changes(twin_id, contents, frozenset(readers), adding=True)
         return await self._apply(changes, authors, dry_run, timeout_seconds)
 
     async def unshare(
@@ -332,7 +332,7 @@ class Contents:
         """
         contents = await self._changeable(twin_id, name, timeout_seconds)
         removed, own = frozenset(readers), self._opener.holders.own
-        changes = _sharing(twin_id, contents, removed, adding=False)
+        changes = sharing_changes(twin_id, contents, removed, adding=False)
         if own in holders_of(removed):
             for status in await self.status(twin_id, name, timeout_seconds=timeout_seconds):
                 require_handed_over(status, own, removed)
@@ -376,7 +376,7 @@ class Contents:
             LedgerError: CONTENT_NOT_FOUND if a name is given and there is nothing.
         """
         twin = await self._twin(twin_id, timeout_seconds)
-        contents = _named(twin, name)
+        contents = records_named(twin, name)
         if name and not contents:
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name} of {twin_id}")
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
@@ -416,7 +416,7 @@ class Contents:
         """Returns the newest records at or below a name (None: all) that are not erased."""
         if name == "":
             raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
-        contents = _named(await self._newest(twin_id, seconds), name or "")
+        contents = records_named(await self._newest(twin_id, seconds), name or "")
         if all(each.erased for each in contents):
             code = Code.CONTENT_ERASED if contents else Code.CONTENT_NOT_FOUND
             raise LedgerError(code, f"{name or 'the content'} of {twin_id}")
@@ -445,6 +445,9 @@ class Contents:
             raise LedgerError(Code.CONTENT_ERASED, label)
         holders = present_holders(content)
         if self._opener.holders.own not in holders:
+            state = await self._reads.consortium(seconds, allow_uncertified=False)
+            if holders.isdisjoint(each.name for each in state.consortium.members):
+                raise LedgerError(Code.CONTENT_LOST, f"every holder of {label} has left")
             raise LedgerError(Code.NOT_A_READER, label)
         if number in (0, content.number):
             return content.reference, holders
@@ -469,33 +472,3 @@ class Contents:
         self, reference: Reference, holders: frozenset[str], seconds: float | None
     ) -> Download:
         return Download(self._session, self._opener.holders, reference, holders, seconds)
-
-
-def _named(twin: Twin, name: str) -> list[Content]:
-    """Returns the records at or below a name. As a full path, it means nothing else."""
-    exact = [each for each in twin.contents if not name or is_within(each.path, name)]
-    if exact and "/" in name:
-        return exact
-    bare = [each for each in twin.contents if is_within(each.path.partition("/")[2], name)]
-    return bare or exact
-
-
-def _sharing(
-    twin_id: str, contents: Sequence[Content], readers: frozenset[str], *, adding: bool
-) -> list[Operation]:
-    """Returns an operation for each path whose readers change; BAD_READERS if there is none."""
-    changes = []
-    for content in contents:
-        if adding and (added := sorted(readers.difference(content.readers))):
-            changes.append(operations.share_content(twin_id, content.path, add=added))
-        if not adding and (removed := sorted(readers.intersection(content.readers))):
-            changes.append(operations.share_content(twin_id, content.path, remove=removed))
-    # A misspelt subject must not pass for removed because another one was.
-    present = {reader for content in contents for reader in content.readers}
-    if not changes or not (adding or readers <= present):
-        detail = (
-            f"the readers of {contents[0].path} of {twin_id} are {', '.join(contents[0].readers)}"
-        )
-        detail += " already" if adding else ", and only those can be removed"
-        raise LedgerError(Code.BAD_READERS, detail)
-    return changes

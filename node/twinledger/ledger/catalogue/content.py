@@ -50,8 +50,9 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.BAD_READERS: Entry(
         "The readers are not allowed",
-        "Name 1 to 32 members or identities that exist, such as member:maker, each once. What"
-        " everyone may read is an ordinary property.",
+        "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME,"
+        f" each once; {Step.SHOW_CONSORTIUM} lists the members. What everyone may read is an"
+        " ordinary property.",
         INVALID,
     ),
     Code.READER_LEFT: Entry(

@@ -177,7 +177,7 @@ def test_a_download_that_fails_midway_cannot_look_whole(rig, vault, monkeypatch)
 
 
 def test_a_download_continues_with_a_range_unless_the_file_is_another(rig, vault):
-    def get(span: str, by: str | None = None, **more: str) -> requests.Response:
+    def get(span: str, by: str | None = None, **more: str):
         headers = {"Range": f"bytes={span}", **more}
         return rig.request(f"{vault}/files/long.bin", by, headers=headers)
 

@@ -139,6 +139,17 @@ async def test_a_twin_without_content_for_this_member_costs_no_call(has_content:
     assert (twin.reported, world.asked) == ({}, [])
 
 
+@pytest.mark.parametrize(
+    ("members", "code"), [(MEMBERS, Code.NOT_A_READER), (("city",), Code.CONTENT_LOST)]
+)
+@looped
+async def test_nobody_is_sent_to_ask_holders_that_have_all_left(members: Any, code: Code):
+    with refused(code):
+        await World((record()[0],), {}, "city", members=members).ledger.content.get(
+            "pump-7", "price"
+        )
+
+
 @pytest.mark.parametrize("lie", [None, {"value": canonical.encode(1)}, {"header": b""}])
 @looped
 async def test_another_holder_is_asked_if_the_own_node_is_down_or_lies(lie: Any):
