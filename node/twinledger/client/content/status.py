@@ -153,7 +153,8 @@ def require_handed_over(status: ContentStatus, own: str, removed: Collection[str
 
 
 def _is_accounted_for(status: HolderStatus) -> bool:
-    return status.error is None or status.settled
+    """Returns whether no other node can know more. One may keep the word of a member that left."""
+    return status.error is None or (status.settled and not status.owes_deletion)
 
 
 def _rank(status: HolderStatus) -> tuple[bool, bool, int]:
