@@ -670,7 +670,8 @@ def twin_value(leaf):
 TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 # The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
-    r"(reported|desired|telemetry|content/(reported|desired|file))(/[A-Za-z0-9_.-]{1,64}){1,16}"
+    r"(reported|desired|telemetry|content/(reported|desired))(/[A-Za-z0-9_.-]{1,64}){1,16}"
+    r"|content/file(/(?!\.\.?(/|$))[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
     r"|command(/[A-Za-z0-9_.-]{1,64}){1,16}/#[1-9][0-9]{0,18}"
 ).encode()

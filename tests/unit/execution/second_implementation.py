@@ -572,6 +572,8 @@ def content_work(m: Any, authors: int) -> int:
 
 
 def is_content(m: Any, depth: int = 16) -> bool:
+    if m.path.startswith("file/") and {".", ".."} & set(m.path.split("/")):
+        return False
     return matches(f"(reported|desired|file)(/{SEGMENT}){{1,{depth}}}", m.path) and all(
         len(each) <= 32 and each == sorted(set(each)) and all(matches(PARTY, one) for one in each)
         for each in lists_of_readers(m)

@@ -43,7 +43,7 @@ CONTENT: dict[Code, Entry] = {
         DENIED,
     ),
     Code.READERS_DIFFER: Entry(
-        "The private value or file has other readers than those that you named",
+        "You did not name the present readers of the private value or file",
         "Name the present readers, or change them first with"
         f" {Step.SHARE_CONTENT} or {Step.UNSHARE_CONTENT}.",
         STATE,

@@ -7,7 +7,9 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
 from tests.unit.execution.hostile import founded, voting
+from tests.unit.execution.second_implementation import is_content
 from tests.unit.execution.test_second_implementation import Both
+from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import (
     admit,
     create,
@@ -24,6 +26,8 @@ from twinledger.client.operations import erase_content, put_content, register_mo
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import Twin
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import Role
 from twinledger.node.services.rendering import twin_message
@@ -40,7 +44,7 @@ from twinledger.twins.content.records import (
     find_version,
 )
 from twinledger.twins.content.rights import may_hold, may_read
-from twinledger.twins.operations.registry import disclose
+from twinledger.twins.operations.registry import disclose, read_operation
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import HELD, leaf_records, twin_leaves
 from twinledger.twins.visibility import Visibility
@@ -143,6 +147,16 @@ def test_an_owner_gets_back_a_name_that_a_writer_made_private(taken: str, privat
     assert chain.outcome(put(THEM, path=taken, erased_through=4), by=[MAKER]) != "COMMITTED"
     plain = chain.outcome(update(PUMP, set_("a/b", 2)), by=[MAKER])
     assert plain == ("PROPERTY_IS_PRIVATE" if private else "COMMITTED")
+
+
+@pytest.mark.parametrize("name", ["..", "../../x", "a/./b"])
+def test_a_files_name_cannot_lead_out_of_a_folder_or_an_address(name: str):
+    chain, operation = after(put(US, path="file/..a/.b")), put(US)
+    operation.put_content.path = f"file/{name}"
+    with refused(Code.BAD_CONTENT):
+        read_operation(operation, DEFAULT_LIMITS)
+    assert not is_content(operation.put_content)
+    assert find_content(chain.state, PUMP, "file/..a/.b")
 
 
 def test_no_other_writer_can_use_up_the_owners_paths():
