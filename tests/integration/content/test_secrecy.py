@@ -91,11 +91,13 @@ def test_a_private_value_reaches_only_its_holders_and_is_gone_after_an_erasure(h
     with holders.client(AUTHOR) as author, holders.client(READER) as reader:
         author.twins.update(twin_id, set={"label": public})
         author.content.set(twin_id, {"price": marker}, readers=readers(READER))
+        reader.linearize()  # it has seen no receipt
         assert reader.content.get(twin_id, "price") == marker
         (item,) = holders.items(READER, twin_id)
         salt = holders.store(READER).open(item.reference).header.salt
         for member in (THIRD, OUTSIDER):
             with holders.client(member) as other:
+                other.linearize()
                 assert code_of(partial(other.content.get, twin_id, "price")) is Code.NOT_A_READER
                 assert states(other, twin_id) == {AUTHOR: "holds", READER: "holds"}
         keys = [
@@ -109,6 +111,7 @@ def test_a_private_value_reaches_only_its_holders_and_is_gone_after_an_erasure(h
         author.content.erase(twin_id, "price")
         until(lambda: not holders.items(AUTHOR, twin_id) and not holders.items(READER, twin_id))
         until(lambda: states(author, twin_id) == {AUTHOR: "destroyed", READER: "destroyed"})
+        reader.linearize()
         assert code_of(lambda: reader.content.get(twin_id, "price")) is Code.CONTENT_ERASED
 
     assert marker.encode() in on_the_wire(holders, READER), "the search would not find it"
