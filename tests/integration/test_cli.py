@@ -33,6 +33,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 def run(devnet: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
     monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
+    monkeypatch.setattr("twinledger.cli.content.warnings._LISTING_SECONDS", 120)
 
     def run_here(*arguments: object, text: str | None = None) -> Result:
         words = [str(each) for each in arguments]
@@ -288,9 +289,22 @@ def test_the_removal_of_a_holder_is_warned_of(run: Run) -> None:
     sensors = ("--as", "sensors/admin")
     json_of(run, "twin", "create", "mixer-1", *sensors)
     json_of(run, "twin", "set", "mixer-1", "recipe=1", "--for", "member:sensors", *sensors)
+    json_of(run, "twin", "set", "mixer-1", "speed=1", "--for", "member:utility", *sensors)
     warnings = run("consortium", "plan", "remove", "sensors").stderr
-    assert "sensors is the only holder of recipe of mixer-1" in warnings
+    assert "sensors is the only holder of recipe of mixer-1." in warnings
+    assert "speed of mixer-1" in warnings.partition("sensors holds")[2]
     assert "mixer-1" not in run("consortium", "plan", "remove", "maintenance").stderr
+
+
+def test_a_device_writes_to_a_twin_that_it_may_not_read(run: Run) -> None:
+    meter = ("--as", "sensors/meter")
+    json_of(run, "identity", "add", "sensors/meter", "--role", "device")
+    json_of(run, "twin", "create", "tank-9")
+    json_of(run, "twin", "grant", "tank-9", "identity:sensors/meter", "write")
+    json_of(run, "twin", "set", "tank-9", "level=1", *meter)
+    json_of(run, "twin", "set", "tank-9", "price=2", "--for", "member:utility", *meter)
+    assert code(run, "twin", "get", "tank-9", *meter) == "TWIN_NOT_FOUND"
+    assert json_of(run, "twin", "get", "tank-9")["reported"] == {"level": 1, "price": 2}
 
 
 def test_a_private_value_is_fitted_to_the_model_or_refused(run: Run, tmp_path: Path) -> None:

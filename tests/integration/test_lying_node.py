@@ -159,6 +159,7 @@ UNPROVEN: dict[str, str] = {
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "ContentService.StageContent": "what the author's own node stored; statements confirm it later",
+    "ContentService.ListHeld": "a list for a warning; the SDK says it is unproven",
     "OperatorService.GetStatus": "how the node itself is, which only it knows",
     "OperatorService.TransferLeadership": "what the node itself did",
     "OperatorService.Drain": "what the node itself did",

@@ -34,6 +34,7 @@ from twinledger.client.records.chain import NodeStatus as NodeStatus
 from twinledger.client.records.chain import PeerStatus as PeerStatus
 from twinledger.client.records.consortium import ConsortiumState as ConsortiumState
 from twinledger.client.records.content import ContentStatus as ContentStatus
+from twinledger.client.records.content import HeldPath as HeldPath
 from twinledger.client.records.content import HolderState as HolderState
 from twinledger.client.records.content import HolderStatus as HolderStatus
 from twinledger.client.records.content import OpenedContent as OpenedContent

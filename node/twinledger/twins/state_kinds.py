@@ -233,7 +233,7 @@ def _state_leaf(
 INCOMING: Final = StateIndex("incoming relationship", b"i", _incoming_keys)
 """TARGET/NAME/SOURCE for every relationship: finds the relationships that point to a twin."""
 HELD: Final = StateIndex("held content", b"H", contents.held_keys)
-"""MEMBER/ID/PATH for every present and former holder: finds the paths that concern a node."""
+"""MEMBER/ID/PATH for every present and former holder: finds the paths of one member."""
 
 PROPERTY: Final = TwinLeafKind(
     prefix=PROPERTIES,

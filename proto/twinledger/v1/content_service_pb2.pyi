@@ -305,3 +305,77 @@ class HolderAnswer(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["error", b"error", "member", b"member", "statement", b"statement"]) -> None: ...
 
 global___HolderAnswer = HolderAnswer
+
+@typing.final
+class ListHeldRequest(google.protobuf.message.Message):
+    """Asks for a page of a member's paths."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MEMBER_FIELD_NUMBER: builtins.int
+    AFTER_FIELD_NUMBER: builtins.int
+    member: builtins.str
+    """The member."""
+    after: builtins.str
+    """The last page's next_after; empty for the first page."""
+    def __init__(
+        self,
+        *,
+        member: builtins.str = ...,
+        after: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after", b"after", "member", b"member"]) -> None: ...
+
+global___ListHeldRequest = ListHeldRequest
+
+@typing.final
+class ListHeldResponse(google.protobuf.message.Message):
+    """A page of a member's paths. It may be empty and yet not the last."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    PATHS_FIELD_NUMBER: builtins.int
+    NEXT_AFTER_FIELD_NUMBER: builtins.int
+    next_after: builtins.str
+    """Where the next page begins; empty after the last."""
+    @property
+    def paths(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeldPath]:
+        """The paths, ordered by TWIN/PATH."""
+
+    def __init__(
+        self,
+        *,
+        paths: collections.abc.Iterable[global___HeldPath] | None = ...,
+        next_after: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["next_after", b"next_after", "paths", b"paths"]) -> None: ...
+
+global___ListHeldResponse = ListHeldResponse
+
+@typing.final
+class HeldPath(google.protobuf.message.Message):
+    """A path that a member holds."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    PATH_FIELD_NUMBER: builtins.int
+    OTHER_HOLDERS_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    path: builtins.str
+    """The content's path."""
+    @property
+    def other_holders(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The other present members that hold it, ordered by name."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        path: builtins.str = ...,
+        other_holders: collections.abc.Iterable[builtins.str] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["other_holders", b"other_holders", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
+
+global___HeldPath = HeldPath

@@ -56,6 +56,11 @@ class ContentServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_content__service__pb2.GetContentStatusRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_content__service__pb2.GetContentStatusResponse.FromString,
                 _registered_method=True)
+        self.ListHeld = channel.unary_unary(
+                '/twinledger.v1.ContentService/ListHeld',
+                request_serializer=twinledger_dot_v1_dot_content__service__pb2.ListHeldRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_content__service__pb2.ListHeldResponse.FromString,
+                _registered_method=True)
 
 
 class ContentServiceServicer(object):
@@ -92,6 +97,13 @@ class ContentServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListHeld(self, request, context):
+        """Lists the paths that a member holds now, in all twins. For admins and auditors.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ContentServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -114,6 +126,11 @@ def add_ContentServiceServicer_to_server(servicer, server):
                     servicer.GetContentStatus,
                     request_deserializer=twinledger_dot_v1_dot_content__service__pb2.GetContentStatusRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_content__service__pb2.GetContentStatusResponse.SerializeToString,
+            ),
+            'ListHeld': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListHeld,
+                    request_deserializer=twinledger_dot_v1_dot_content__service__pb2.ListHeldRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_content__service__pb2.ListHeldResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -226,6 +243,33 @@ class ContentService(object):
             '/twinledger.v1.ContentService/GetContentStatus',
             twinledger_dot_v1_dot_content__service__pb2.GetContentStatusRequest.SerializeToString,
             twinledger_dot_v1_dot_content__service__pb2.GetContentStatusResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListHeld(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ContentService/ListHeld',
+            twinledger_dot_v1_dot_content__service__pb2.ListHeldRequest.SerializeToString,
+            twinledger_dot_v1_dot_content__service__pb2.ListHeldResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -49,6 +49,12 @@ class ContentServiceStub:
     ]
     """The statement of each member that holds or held a path."""
 
+    ListHeld: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.content_service_pb2.ListHeldRequest,
+        twinledger.v1.content_service_pb2.ListHeldResponse,
+    ]
+    """Lists the paths that a member holds now, in all twins. For admins and auditors."""
+
 class ContentServiceAsyncStub:
     """Stores and serves the bytes of private properties and files. A caller checks whatever it receives
     against the commitment in the ledger.
@@ -79,6 +85,12 @@ class ContentServiceAsyncStub:
         twinledger.v1.content_service_pb2.GetContentStatusResponse,
     ]
     """The statement of each member that holds or held a path."""
+
+    ListHeld: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.content_service_pb2.ListHeldRequest,
+        twinledger.v1.content_service_pb2.ListHeldResponse,
+    ]
+    """Lists the paths that a member holds now, in all twins. For admins and auditors."""
 
 class ContentServiceServicer(metaclass=abc.ABCMeta):
     """Stores and serves the bytes of private properties and files. A caller checks whatever it receives
@@ -118,5 +130,13 @@ class ContentServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.content_service_pb2.GetContentStatusResponse, collections.abc.Awaitable[twinledger.v1.content_service_pb2.GetContentStatusResponse]]:
         """The statement of each member that holds or held a path."""
+
+    @abc.abstractmethod
+    def ListHeld(
+        self,
+        request: twinledger.v1.content_service_pb2.ListHeldRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.content_service_pb2.ListHeldResponse, collections.abc.Awaitable[twinledger.v1.content_service_pb2.ListHeldResponse]]:
+        """Lists the paths that a member holds now, in all twins. For admins and auditors."""
 
 def add_ContentServiceServicer_to_server(servicer: ContentServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

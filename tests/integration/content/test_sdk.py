@@ -243,3 +243,19 @@ def test_the_blocking_client_reads_empty_and_older_files(proxy: LyingNode, tmp_p
         assert [*ledger.content.stream("pump-8", "a", number=number)] == [b"first"]
         with refused(Code.CONTENT_NOT_FOUND):
             ledger.content.fetch("pump-8", "a", tmp_path / "a", number=1)
+
+
+@looped
+async def test_a_members_paths_are_listed_across_pages_without_the_erased_ones(
+    proxy: LyingNode, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr("twinledger.node.services.content_service.MAX_PAGE", 1)
+    async with connected(proxy) as ledger:
+        await ledger.twins.create("held-1", set={"a": 1, "b": 2, "c": 3}, readers=[])
+        await ledger.content.erase("held-1", "b")
+        held = [each async for each in ledger.content.held_by("utility")]
+        assert [(each.path, each.other_holders) for each in held if each.twin_id == "held-1"] == [
+            ("reported/a", ()),
+            ("reported/c", ()),
+        ]
+        assert [each async for each in ledger.content.held_by("util")] == []

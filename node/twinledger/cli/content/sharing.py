@@ -187,7 +187,7 @@ def _confirm(twin_id: str, contents: list[Content]) -> None:
     """Lists what will be erased and asks; raises unless the answer is yes."""
     click.echo(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
     for each in contents:
-        holders = ", ".join(holder.member for holder in each.holders if holder.since)
+        holders = ", ".join(each.present_holders)
         click.echo(f"  {content_name(each.path)}, held by {holders}", err=True)
     click.echo("Erase them? [y/N] ", err=True, nl=False)
     answer = sys.stdin.readline()

@@ -27,7 +27,9 @@ from twinledger.twins.content.rights import holders_of
 from twinledger.twins.policy import NO_POLICY
 
 _SEARCH_SECONDS: Final = 5.0
-"""How long a warning may hold up a command: the member to be removed could stall the reads."""
+"""How long a warning about a policy may hold up a command."""
+_LISTING_SECONDS: Final = 30.0
+"""How long a member's paths are listed: its own node could send pages without end."""
 _NAMED_MAX: Final = 5
 
 
@@ -116,15 +118,13 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
     shared: list[str] = []
     unchecked = []
     try:
-        async with asyncio.timeout(_SEARCH_SECONDS), aclosing(ledger.twins.list()) as twins:
-            state = await ledger.consortium(allow_uncertified=True)
-            members = {each.name for each in state.consortium.members}
-            async for twin in twins:
-                for content in twin.contents:
-                    holders = {each.member for each in content.holders if each.since} & members
-                    if change.member in holders:
-                        name = f"{content_name(content.path)} of {twin.id}"
-                        (shared if len(holders) > 1 else alone).append(name)
+        async with (
+            asyncio.timeout(_LISTING_SECONDS),
+            aclosing(ledger.content.held_by(change.member)) as paths,
+        ):
+            async for held in paths:
+                name = f"{content_name(held.path)} of {held.twin_id}"
+                (shared if held.other_holders else alone).append(name)
     except (LedgerError, TimeoutError) as error:
         reason = error.code if isinstance(error, LedgerError) else "it took too long"
         unchecked.append(f"not every twin was checked for what {change.member} holds: {reason}.")

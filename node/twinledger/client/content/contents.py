@@ -11,8 +11,8 @@ from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.content.fetching import Download
-from twinledger.client.content.holders import Patience
-from twinledger.client.content.opening import Opener, present_holders, put_by
+from twinledger.client.content.holders import Patience, held_paths
+from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import (
     certified_twin,
     own_twin,
@@ -24,7 +24,7 @@ from twinledger.client.content.status import Inquiry, require_handed_over, witne
 from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
+from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
@@ -397,6 +397,10 @@ class Contents:
             await asyncio.sleep(min(pause, patience.remaining))
             pause = min(2 * pause, _POLL_SECONDS_MAX)
 
+    def held_by(self, member: str) -> AsyncGenerator[HeldPath, None]:
+        """Yields what a member holds, in all twins. For admins and auditors; it is not proven."""
+        return held_paths(self._session, member)
+
     async def _twin(self, twin_id: str, seconds: float | None) -> Twin:
         twin = await self._reads.complete_twin(twin_id, seconds)
         self._opener.note(twin)
@@ -443,7 +447,7 @@ class Contents:
             raise LedgerError(Code.CONTENT_NOT_FOUND, label)
         if (number or content.number) < content.erased_through:
             raise LedgerError(Code.CONTENT_ERASED, label)
-        holders = present_holders(content)
+        holders = frozenset(content.present_holders)
         if self._opener.holders.own not in holders:
             state = await self._reads.consortium(seconds, allow_uncertified=False)
             if holders.isdisjoint(each.name for each in state.consortium.members):

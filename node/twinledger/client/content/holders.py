@@ -1,7 +1,7 @@
 """Finds the nodes of members. Unlike other calls, one about content cannot go to any node."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import AsyncGenerator, Iterable
 from typing import Any, Final
 
 import grpc.aio
@@ -11,8 +11,10 @@ from twinledger.client.connection.failures import RETRYABLE, end_if_cancelled, f
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.content import HeldPath
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1.content_service_pb2 import ListHeldRequest, ListHeldResponse
 
 _FINAL: Final = frozenset(
     {
@@ -75,6 +77,25 @@ class Holders:
     def is_final(self, node: RemoteNode, failure: LedgerError) -> bool:
         """Returns whether a refusal spares other members the question: only the own is believed."""
         return failure.code in _FINAL and self.is_own(node)
+
+
+async def held_paths(session: Session, member: str) -> AsyncGenerator[HeldPath, None]:
+    """Yields the paths that a member holds, page by page, as any one node reports them."""
+    request = ListHeldRequest(member=names.member(member))
+
+    async def attempt(node: RemoteNode, seconds: float) -> ListHeldResponse:
+        page: ListHeldResponse = await node.content.ListHeld(request, timeout=seconds)
+        if page.next_after and page.next_after <= request.after:
+            raise LedgerError(Code.ANSWER_UNPROVEN, "the pages do not advance")
+        return page
+
+    while True:
+        page = await session.read(attempt)
+        for each in page.paths:
+            yield HeldPath(each.twin_id, each.path, tuple(each.other_holders))
+        if not page.next_after:
+            return
+        request.after = page.next_after
 
 
 async def next_message(call: Any, seconds: float) -> Any:

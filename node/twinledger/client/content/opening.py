@@ -21,7 +21,7 @@ from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.ledger import canonical, names
 from twinledger.ledger.content.header import open_header
-from twinledger.ledger.content.reference import Reference, is_file
+from twinledger.ledger.content.reference import REFERENCES_MAX, Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
 from twinledger.proofs.checking.openings import content_of
@@ -32,16 +32,9 @@ from twinledger.v1.content_service_pb2 import HeldContent, ReadHeadersRequest
 Wanted: TypeAlias = Mapping[Reference, frozenset[str]]
 """Versions, each with the members that are asked for it if the own member's node fails."""
 
-_BATCH: Final = 256
-"""The most references in one request."""
 _FILL_SECONDS: Final = 4.0
 """How long a read of a twin waits for one holder. A node fetches what it lacks for up to 3 s."""
 _MISMATCH_LENGTH_MAX: Final = 500
-
-
-def present_holders(content: Content) -> frozenset[str]:
-    """Returns the members that may hold a path's newest version."""
-    return frozenset(each.member for each in content.holders if each.since)
 
 
 def put_by(update: TwinUpdate) -> Wanted:
@@ -93,7 +86,7 @@ class Opener:
         self, contents: Sequence[Content], seconds: float | None, *, is_past: bool
     ) -> list[OpenedContent]:
         """Opens the version that each record names, asking each node once."""
-        wanted = {each.reference: present_holders(each) for each in contents}
+        wanted = {each.reference: frozenset(each.present_holders) for each in contents}
         # A past record says nothing about who may read today.
         asked = {key: each for key, each in wanted.items() if is_past or self.holders.own in each}
         opened = await self._once(asked, seconds)
@@ -115,7 +108,7 @@ class Opener:
                         yield update
                         continue
                     waiting.append(update)
-                    if is_endless or len(waiting) == _BATCH:
+                    if is_endless or len(waiting) == REFERENCES_MAX:
                         batch, waiting = waiting, []
                         for each in await self._filled(batch):
                             yield each
@@ -180,7 +173,7 @@ class Opener:
         self, node: RemoteNode, references: Sequence[Reference], seconds: float
     ) -> Sequence[HeldContent]:
         request = ReadHeadersRequest(
-            references=[each.to_message() for each in references[:_BATCH]],
+            references=[each.to_message() for each in references[:REFERENCES_MAX]],
             min_height=self._session.seen.height,
         )
         answers = (await node.content.ReadHeaders(request, timeout=seconds)).contents
@@ -221,7 +214,7 @@ async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> P
         path = proof.proven.claim.facts["key"].partition("/")[2]
         raise LedgerError(Code.CONTENT_NOT_FOUND, path)
     reference = content.reference
-    opened = (await opener.open({reference: present_holders(content)}, seconds))[reference]
+    opened = (await opener.open({reference: frozenset(content.present_holders)}, seconds))[reference]
     if opened.error is not None:
         raise opened.error
     value = [] if reference.is_file else [canonical.encode(opened.value)]

@@ -78,6 +78,19 @@ class Progress:
     size: int
 
 
+@dataclass(frozen=True, slots=True)
+class HeldPath:
+    """A path that a member holds, and the other present members that hold it."""
+
+    twin_id: str
+    path: str
+    other_holders: tuple[str, ...]
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return record_to_json(self)
+
+
 class HolderState(StrEnum):
     """A holder's state, from the ledger's record and the holder's own signed statement."""
 

@@ -18,6 +18,8 @@ FILE: Final = "file"
 """The first segment of a file's path. That of a private property is its section."""
 COMMITMENT_BYTES: Final = 32
 READERS_MAX: Final = 32
+REFERENCES_MAX: Final = 256
+"""The most versions in one request for headers."""
 STAGING_US_MAX: Final = DAY_US
 """How far ahead staged content may expire."""
 

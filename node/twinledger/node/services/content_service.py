@@ -8,27 +8,30 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import ClassVar, Final
 
+from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.content.reference import Reference, Staged, content_path
+from twinledger.ledger.content.reference import REFERENCES_MAX, Reference, Staged, content_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.node.calls.authentication import Caller, visibility_of
-from twinledger.node.calls.methods import FIELDS, LISTS, Audience, error_message, rpc
+from twinledger.node.calls.methods import FIELDS, LISTS, MAX_PAGE, Audience, error_message, rpc
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.permits import load_content, require_reader
 from twinledger.node.content.staging import Requests, Staging, next_request
 from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
+from twinledger.twins.content.records import find_content
 from twinledger.twins.models import model_of
 from twinledger.twins.reading import load_twin
+from twinledger.twins.state_kinds import HELD
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import content_service_pb2 as pb
 
-REFERENCES_MAX: Final = 256
 _ANSWER_BYTES: Final = 2 << 20
 """The headers and values in one answer, beside the one that exceeds it."""
 _OBTAIN_S: Final = 3.0
@@ -129,6 +132,14 @@ class ContentService:
             holders = await self.transfers.statements(twin_id, path)
         return pb.GetContentStatusResponse(holders=holders)
 
+    @rpc(Audience.LEDGER_READERS, FIELDS)
+    async def list_held(self, request: pb.ListHeldRequest, caller: Caller) -> pb.ListHeldResponse:
+        """Returns a page of the paths that a member holds."""
+        member = names.member(request.member)
+        return await self.holdings.check(
+            caller.sender, lambda state: _held_page(state, member, request.after)
+        )
+
     async def _obtain(self, references: Collection[Reference]) -> dict[Reference, LedgerError]:
         """Waits briefly for versions to be fetched; returns the errors of fetches that failed."""
         errors: dict[Reference, LedgerError] = {}
@@ -181,6 +192,20 @@ class ContentService:
         value = b"".join(map(item.read, range(item.header.chunk_count)))
         mismatch = _mismatch(state, reference, value)
         return pb.HeldContent(header=item.raw_header, value=value, mismatch=mismatch)
+
+
+def _held_page(state: ChainReader, member: str, after: str) -> pb.ListHeldResponse:
+    """Examines a page of the paths that a member holds or held, and returns those that it holds."""
+    other_members = {each.name for each in load_consortium(state).members} - {member}
+    keys = list(islice(state.scan_index(HELD, f"{member}/".encode(), after.encode()), MAX_PAGE))
+    page = pb.ListHeldResponse(next_after=keys[-1].decode() if len(keys) == MAX_PAGE else "")
+    for key in keys:
+        twin_id, _, path = key.decode().partition("/")
+        content = find_content(state, twin_id, path)
+        if content is not None and member in content.present_holders:
+            others = [each for each in content.present_holders if each in other_members]
+            page.paths.add(twin_id=twin_id, path=path, other_holders=others)
+    return page
 
 
 def _mismatch(state: ChainReader, reference: Reference, raw: bytes) -> str:

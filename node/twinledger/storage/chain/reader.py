@@ -237,10 +237,14 @@ class ChainReader:
         records = islice(self._view.scan(start, stop), limit)
         return tuple([decode_update(key, record) for key, record in records])
 
-    def scan_index(self, index: StateIndex, prefix: bytes) -> Iterator[bytes]:
-        """Yields the keys of an index that begin with a prefix, ascending, without the prefix."""
+    def scan_index(self, index: StateIndex, prefix: bytes, after: bytes = b"") -> Iterator[bytes]:
+        """Yields the keys of an index that begin with a prefix, ascending, without the prefix.
+
+        `after` is the last one of the previous page.
+        """
         start = index_key(index, prefix)
-        for key, _ in self._view.scan(start, after_prefix(start)):
+        first = start + after + b"\0" if after else start
+        for key, _ in self._view.scan(first, after_prefix(start)):
             yield key[len(start) :]
 
     def incoming(self, target_id: str) -> Iterator[tuple[str, str]]:

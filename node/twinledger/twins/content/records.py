@@ -99,6 +99,11 @@ class Content:
         """The name under which holders store and serve the newest version."""
         return Reference(self.twin_id, self.path, self.origin.authors[0], self.commitment)
 
+    @property
+    def present_holders(self) -> tuple[MemberName, ...]:
+        """The members that may hold the newest version, even if they left the consortium."""
+        return tuple([each.member for each in self.holders if each.since])
+
     def holder(self, member: str) -> Holder | None:
         """Returns the entry of a member that holds or held it, or None."""
         return next((each for each in self.holders if each.member == member), None)
@@ -182,7 +187,7 @@ def content_key(twin_id: str, path: str) -> bytes:
 
 
 def split_content_key(key: bytes) -> tuple[TwinId, str]:
-    """Returns the twin and the path in the state key of a path's record, or in a key of `HELD`."""
+    """Returns the twin and the path in the state key of a path's record."""
     _, twin_id, path = key.decode().split("/", 2)
     return TwinId(twin_id), path
 
