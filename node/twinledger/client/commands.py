@@ -1,11 +1,11 @@
-"""Waits for the answer to a command, and follows a twin's open requests.
+"""Sends a command, waits for its answer, and follows a twin's open requests.
 
-Both believe only the twin's state, which proves that no request is missing. A watch does not prove
-that, so it merely tells them when to read the state again.
+The last two believe only the twin's state, which proves that no request is missing. A watch does
+not prove that, so it merely tells them when to read the state again.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from enum import StrEnum
@@ -16,9 +16,11 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.streams import after_block
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import Wait
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.wire import PropertyValue
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.commands import Command
@@ -64,6 +66,26 @@ class CommandOutcome:
     def to_json(self) -> Any:
         """Returns its JSON form, in which the result keeps its type."""
         return record_to_json(self, result=value_to_json(self.result))
+
+
+async def send(
+    sender: Sender,
+    reads: Reads,
+    request: operations.Operation,
+    authors: Sequence[Identity],
+    timeout_seconds: float | None,
+) -> int:
+    """Submits a request, and returns its number from a proven receipt.
+
+    With an unproven one, a node could have the caller wait for the answer to another request.
+    """
+    status = await sender.submit(
+        await sender.sign([request], authors),
+        Wait.CERTIFIED,
+        timeout_seconds,
+        prove_receipt=reads.prove_receipt,
+    )
+    return receipt_of(status).events[0].version
 
 
 async def open_requests(

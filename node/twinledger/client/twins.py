@@ -12,32 +12,25 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
+from twinledger.client.reading import twin_requests
 from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.differences import TwinDiff, differences
-from twinledger.client.records.receipts import TransactionReceipt, Wait
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
-from twinledger.client.sending.sender import Sender, receipt_of
-from twinledger.client.wire import PAGE_SIZE, Value, microseconds, stated_microseconds
+from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
-from twinledger.twins.range_totals import Totals, check_range
-from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
-from twinledger.v1 import twin_service_pb2
-
-_DIRECTIONS = {
-    Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,
-    Direction.UPSTREAM: twin_service_pb2.DIRECTION_UPSTREAM,
-}
+from twinledger.twins.range_totals import Totals
 
 _update_twin: Final = unchecked(operations.update_twin)
 """`Twins.update` has the same parameters, and checking twice costs a tenth of the call."""
@@ -88,9 +81,8 @@ class Twins:
             self._opener.private.check(twin_id, operation.create_twin.changes)
             return await self._sender.commit(operation, timeout_seconds)
         sources = value_sources(operation.create_twin.changes, self._session.limits)
-        terms = Terms(
-            await self._stager.readers(readers), copies, None, observed_at, timeout_seconds
-        )
+        subjects = await self._stager.readers(readers)
+        terms = Terms(subjects, copies, None, observed_at, timeout_seconds)
         empty = operations.create_twin(twin_id, model=model, observed_at=observed_at)
         await self._sender.commit(empty, timeout_seconds)
         puts = await self._stager.stage(twin_id, sources, terms)
@@ -205,17 +197,8 @@ class Twins:
             RecordingError: a transaction failed. It has the samples from there on.
             LedgerError: a sample is not valid, and nothing was sent.
         """
-        by_series = samples_by_series(samples)
         recorder = Recorder(self._session, self._sender, timeout_seconds)
-        recorder.check(twin_id, by_series)
-        if one_by_one:
-            recorder.enqueue_readings(twin_id, by_series)
-        else:
-            recorder.enqueue({twin_id: by_series})
-        try:
-            return await recorder.send()
-        except LedgerError as error:
-            raise recorder.give_up(error) from error
+        return await recorder.record(twin_id, samples_by_series(samples), one_by_one=one_by_one)
 
     def batcher(
         self,
@@ -297,14 +280,7 @@ class Twins:
         request = operations.send_command(twin_id, name, value, deadline=0, device=device)
         # Set last, so that a wrong argument is refused before anything else happens.
         request.send_command.deadline_us = self._session.time.now_us + round(within_seconds * 1e6)
-        # With an unproven receipt, a node could have us wait for the answer to another request.
-        status = await self._sender.submit(
-            await self._sender.sign([request], authors),
-            Wait.CERTIFIED,
-            timeout_seconds,
-            prove_receipt=self._reads.prove_receipt,
-        )
-        number = receipt_of(status).events[0].version
+        number = await commands.send(self._sender, self._reads, request, authors, timeout_seconds)
         if not wait:
             return CommandOutcome(CommandStatus.SENT, number)
         return await self.outcome(twin_id, number)
@@ -438,7 +414,7 @@ class Twins:
         Twins are read as needed, each at its own height and at the cost of one `get`; `summaries`
         is much cheaper. Each twin is proven, but the completeness of the list is not.
         """
-        request = _list_request(prefix, owner, model, only_active, after)
+        request = twin_requests.listing(prefix, owner, model, only_active, after)
         return self._opener.twins(whole_twins(self._reads, request))
 
     def summaries(
@@ -454,7 +430,9 @@ class Twins:
 
         Pages of 500 are fetched as needed, each at its own height and with one proof.
         """
-        return self._reads.summaries(_list_request(prefix, owner, model, only_active, after))
+        return self._reads.summaries(
+            twin_requests.listing(prefix, owner, model, only_active, after)
+        )
 
     def history(self, twin_id: str, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
@@ -465,11 +443,7 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND.
         """
-        request = twin_service_pb2.GetHistoryRequest(
-            twin_id=twin_id,
-            after_version=after_version,
-            page_size=PAGE_SIZE,
-        )
+        request = twin_requests.history(twin_id, after_version)
         return self._opener.updates(self._reads.history(request), is_endless=False)
 
     async def samples(
@@ -483,11 +457,7 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more.
         """
-        from_us = 0 if start is None else stated_microseconds(start)
-        to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
-        if to_us < from_us:
-            raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
-        return await read_samples(self._session, self._reads, twin_id, series, from_us, to_us)
+        return await read_samples(self._session, self._reads, twin_id, series, start, end)
 
     async def totals(
         self,
@@ -505,7 +475,7 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds.
         """
-        request = _totals_request(twin_id, series, microseconds(start), microseconds(end))
+        request = twin_requests.totals(twin_id, series, microseconds(start), microseconds(end))
         return (await self._reads.totals(request, timeout_seconds))[0]
 
     async def hourly_totals(
@@ -515,11 +485,7 @@ class Twins:
 
         Pages of 500 hours are fetched as needed, each at its own height and with one proof.
         """
-        from_us, to_us, page_us = microseconds(start), microseconds(end), PAGE_SIZE * HOUR_US
-        check_range(from_us, to_us)
-        for time_us in range(from_us, to_us, page_us):
-            request = _totals_request(twin_id, series, time_us, min(time_us + page_us, to_us))
-            request.hourly = True
+        for request in twin_requests.hourly_pages(twin_id, series, start, end):
             for hour in await self._reads.totals(request, None):
                 yield hour
 
@@ -538,33 +504,5 @@ class Twins:
         Each twin and relationship is proven; completeness and `truncated` are not. A node reads at
         most 1,000 twins and 10,000 relationships; a mirror answers more (``docs/graphs.md``).
         """
-        request = twin_service_pb2.TraceRequest(
-            twin_id=twin_id,
-            direction=_DIRECTIONS[direction],
-            max_depth=max_depth,
-            names=names,
-            max_twins=max_twins,
-        )
+        request = twin_requests.trace(twin_id, direction, max_depth, names, max_twins)
         return await self._reads.trace(request, timeout_seconds)
-
-
-def _totals_request(
-    twin_id: str, series: str, from_us: int, to_us: int
-) -> twin_service_pb2.GetTotalsRequest:
-    check_range(from_us, to_us)
-    return twin_service_pb2.GetTotalsRequest(
-        twin_id=twin_id, series=series, from_us=from_us, to_us=to_us
-    )
-
-
-def _list_request(
-    prefix: str, owner: str, model: str, only_active: bool, after: str
-) -> twin_service_pb2.ListTwinsRequest:
-    return twin_service_pb2.ListTwinsRequest(
-        prefix=twin_id_prefix(prefix),
-        owner=owner,
-        model=model,
-        only_active=only_active,
-        page_size=PAGE_SIZE,
-        after_id=after,
-    )

@@ -34,7 +34,7 @@ from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
-from twinledger.client.records.content import ContentStatus, OpenedContent, Progress
+from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
@@ -876,6 +876,13 @@ class SyncContents:
         See `Contents.wait`.
         """
         return self._thread.run(self._async.wait(twin_id, name, timeout_seconds=timeout_seconds))
+
+    def held_by(self, member: str) -> Iterator[HeldPath]:
+        """Yields what a member holds, in all twins. For admins and auditors; it is not proven.
+
+        See `Contents.held_by`.
+        """
+        return self._thread.iterate(self._async.held_by(member))
 
 
 class SyncModels:

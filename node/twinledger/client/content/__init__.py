@@ -3,7 +3,8 @@
 Bytes are sent to a node of the author's own member and to no other. Whatever comes back is checked
 against the ledger's commitment, so any holder may be asked for it.
 
-Read in this order: ``contents`` is `ledger.content`; ``holders`` chooses the nodes; ``staging``
-sends; ``opening`` reads headers and values, and ``fetching`` files; ``status`` verifies the
-holders' statements; ``private_paths`` keeps a private value from being sent in the clear.
+Read in this order: ``contents`` is `ledger.content`; ``selecting`` finds the paths of a name;
+``holders`` chooses the nodes; ``staging`` sends; ``opening`` reads headers and values, and
+``fetching`` files; ``status`` verifies the holders' statements;
+``private_paths`` keeps a private value from being sent in the clear.
 """

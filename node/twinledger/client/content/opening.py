@@ -214,7 +214,9 @@ async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> P
         path = proof.proven.claim.facts["key"].partition("/")[2]
         raise LedgerError(Code.CONTENT_NOT_FOUND, path)
     reference = content.reference
-    opened = (await opener.open({reference: frozenset(content.present_holders)}, seconds))[reference]
+    opened = (await opener.open({reference: frozenset(content.present_holders)}, seconds))[
+        reference
+    ]
     if opened.error is not None:
         raise opened.error
     value = [] if reference.is_file else [canonical.encode(opened.value)]

@@ -7,15 +7,16 @@ the history is read without proofs, which would disclose whole transactions, and
 from collections.abc import AsyncIterator, Iterable, Mapping
 from itertools import compress
 
+from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
-from twinledger.client.wire import PAGE_SIZE, batch_values
+from twinledger.client.wire import PAGE_SIZE, batch_values, stated_microseconds
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.range_totals import Totals
-from twinledger.twins.totals import HOUR_US, chain_samples, hour_text
+from twinledger.twins.totals import CALENDAR_END_US, HOUR_US, chain_samples, hour_text
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -28,9 +29,13 @@ class _MismatchError(LedgerError):
 
 
 async def read_samples(
-    session: Session, reads: Reads, twin_id: str, series: str, from_us: int, to_us: int
+    session: Session, reads: Reads, twin_id: str, series: str, start: Time | None, end: Time | None
 ) -> Samples:
     """Returns the samples from one time until before another, in the order of recording."""
+    from_us = 0 if start is None else stated_microseconds(start)
+    to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
+    if to_us < from_us:
+        raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
     # No sample is ahead of the ledger by as much as an hour.
     end_us = min(to_us, session.time.now_us + HOUR_US)
     numbers = range(max(from_us, 0) // HOUR_US, -(-end_us // HOUR_US))

@@ -138,6 +138,20 @@ class Recorder:
         for reading in readings(samples):
             self._queue += pack({twin_id: reading}, limits)
 
+    async def record(
+        self, twin_id: str, samples: Mapping[str, Samples], *, one_by_one: bool
+    ) -> list[TransactionReceipt]:
+        """Checks and sends one twin's samples. Raises RecordingError if a transaction fails."""
+        self.check(twin_id, samples)
+        if one_by_one:
+            self.enqueue_readings(twin_id, samples)
+        else:
+            self.enqueue({twin_id: samples})
+        try:
+            return await self.send()
+        except LedgerError as error:
+            raise self.give_up(error) from error
+
     async def send(self) -> list[TransactionReceipt]:
         """Sends the queue until it is empty or a transaction fails, and raises that error."""
         receipts = []

@@ -1,0 +1,73 @@
+"""Builds the requests about twins that plain and proven reads both take."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from twinledger.arguments.forms import Time
+from twinledger.client.wire import PAGE_SIZE, microseconds
+from twinledger.ledger.names import twin_id_prefix
+from twinledger.queries.trace import Direction
+from twinledger.twins.range_totals import check_range
+from twinledger.twins.totals import HOUR_US
+from twinledger.v1 import twin_service_pb2
+
+_DIRECTIONS: Final = {
+    Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,
+    Direction.UPSTREAM: twin_service_pb2.DIRECTION_UPSTREAM,
+}
+
+
+def totals(
+    twin_id: str, series: str, from_us: int, to_us: int
+) -> twin_service_pb2.GetTotalsRequest:
+    """Returns the request for totals; BAD_REQUEST unless the bounds are full hours."""
+    check_range(from_us, to_us)
+    return twin_service_pb2.GetTotalsRequest(
+        twin_id=twin_id, series=series, from_us=from_us, to_us=to_us
+    )
+
+
+def hourly_pages(
+    twin_id: str, series: str, start: Time, end: Time
+) -> Iterator[twin_service_pb2.GetTotalsRequest]:
+    """Yields a request for each page of the hours of a range."""
+    from_us, to_us, page_us = microseconds(start), microseconds(end), PAGE_SIZE * HOUR_US
+    check_range(from_us, to_us)
+    for time_us in range(from_us, to_us, page_us):
+        request = totals(twin_id, series, time_us, min(time_us + page_us, to_us))
+        request.hourly = True
+        yield request
+
+
+def history(twin_id: str, after_version: int) -> twin_service_pb2.GetHistoryRequest:
+    """Returns the request for the first page of a history."""
+    return twin_service_pb2.GetHistoryRequest(
+        twin_id=twin_id, after_version=after_version, page_size=PAGE_SIZE
+    )
+
+
+def listing(
+    prefix: str, owner: str, model: str, only_active: bool, after: str
+) -> twin_service_pb2.ListTwinsRequest:
+    """Returns the request for the first page of a list."""
+    return twin_service_pb2.ListTwinsRequest(
+        prefix=twin_id_prefix(prefix),
+        owner=owner,
+        model=model,
+        only_active=only_active,
+        page_size=PAGE_SIZE,
+        after_id=after,
+    )
+
+
+def trace(
+    twin_id: str, direction: Direction, max_depth: int, names: Iterable[str], max_twins: int
+) -> twin_service_pb2.TraceRequest:
+    """Returns the request for a trace."""
+    return twin_service_pb2.TraceRequest(
+        twin_id=twin_id,
+        direction=_DIRECTIONS[direction],
+        max_depth=max_depth,
+        names=names,
+        max_twins=max_twins,
+    )
