@@ -300,10 +300,12 @@ def test_a_device_writes_to_a_twin_that_it_may_not_read(run: Run) -> None:
     meter = ("--as", "sensors/meter")
     json_of(run, "identity", "add", "sensors/meter", "--role", "device")
     json_of(run, "twin", "create", "tank-9")
-    json_of(run, "twin", "grant", "tank-9", "identity:sensors/meter", "write")
+    json_of(run, "access", "grant", "tank-9", "identity:sensors/meter", "write")
     json_of(run, "twin", "set", "tank-9", "level=1", *meter)
     json_of(run, "twin", "set", "tank-9", "price=2", "--for", "member:utility", *meter)
     assert code(run, "twin", "get", "tank-9", *meter) == "TWIN_NOT_FOUND"
+    planned = run("consortium", "plan", "remove", "utility", *meter).stderr
+    assert ("ACCESS_DENIED" in planned, "tank-9" in planned) == (True, False)
     assert json_of(run, "twin", "get", "tank-9")["reported"] == {"level": 1, "price": 2}
 
 

@@ -127,7 +127,7 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
                 (shared if held.other_holders else alone).append(name)
     except (LedgerError, TimeoutError) as error:
         reason = error.code if isinstance(error, LedgerError) else "it took too long"
-        unchecked.append(f"not every twin was checked for what {change.member} holds: {reason}.")
+        unchecked.append(f"not all that {change.member} holds could be listed: {reason}.")
     return [*_held_warnings(change.member, alone, shared), *unchecked]
 
 
