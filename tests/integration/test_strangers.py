@@ -33,6 +33,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.node.calls.methods import Audience
 from twinledger.v1 import holder_service_pb2, ledger_service_pb2, peer_service_pb2, twin_service_pb2
+from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operation_pb2 import Operation, RotateKey
 from twinledger.v1.peer_service_pb2 import FetchSnapshotRequest
@@ -238,6 +239,19 @@ def outcomes_of(world: World, method: MethodDescriptor) -> dict[str, str]:
         for role, signer in world.by_role.items()
     }
     return strangers | roles
+
+
+def test_a_node_that_cannot_confirm_its_state_sends_no_content_to_a_peer(peer: SingleNode):
+    """It may have missed that the peer's member is no longer a holder."""
+    other = next(name for name in peer.held if name != peer.node_id)
+    request = holder_service_pb2.FetchContentRequest(hello=hello(peer, other))
+    presented = peer.held[peer.node_id].certificate
+    with (
+        channel(peer.peer_address, presented, peer.held[other]) as opened,
+        pytest.raises(grpc.RpcError) as caught,
+    ):
+        next(iter(HolderServiceStub(opened).FetchContent(request, timeout=30)))
+    assert code_of(caught.value) in {"NO_LEADER", "HEIGHT_NOT_REACHED"}
 
 
 def wanted_of_clients() -> dict[str, dict[str, str]]:

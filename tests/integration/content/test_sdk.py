@@ -32,7 +32,7 @@ from twinledger.client import (
 )
 from twinledger.client.content.resuming import Seed
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
-from twinledger.v1.content_service_pb2 import ReadContentRequest
+from twinledger.v1.content_service_pb2 import GetContentStatusRequest, ReadContentRequest
 
 DATA = os.urandom(2 * CHUNK_BYTES + 5)
 
@@ -116,6 +116,21 @@ async def test_a_device_writes_what_it_reads_only_once_it_is_named(proxy: LyingN
             await ledger.content.share("pump-3", "price", ["identity:utility/meter"])
             await meter.content.set("pump-3", {"price": 2})
             assert await meter.content.get("pump-3", "price") == 2
+
+
+@looped
+async def test_the_holders_of_a_path_are_hidden_from_one_who_may_not_read_it(proxy: LyingNode):
+    device = Identity.generate("utility/probe")
+    async with connected(proxy) as ledger:
+        await ledger.identities.admit(device.name, device.public_key, Role.DEVICE)
+        await ledger.twins.create("pump-30", set={"price": 1}, readers=[])
+        await ledger.access.grant(
+            "pump-30", "identity:utility/probe", [Permission.READ], path="reported/flow"
+        )
+    request = GetContentStatusRequest(twin_id="pump-30", path="reported/price")
+    async with connected(proxy, device) as probe:
+        with refused(Code.ACCESS_DENIED):  # the SDK itself would not ask
+            await probe._session.read(lambda node, _: node.content.GetContentStatus(request))
 
 
 @looped

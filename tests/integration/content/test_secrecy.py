@@ -5,6 +5,7 @@ The nodes talk in plaintext here, so that the test can search everything that cr
 
 import asyncio
 import os
+import time
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial
@@ -33,7 +34,10 @@ from tests.integration.content.holders import (
 from twinledger.client import Code
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
-from twinledger.ledger.content.reference import Reference
+from twinledger.ledger.content.reference import Reference, Staged
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.v1.holder_service_pb2 import OfferContentRequest
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 
 CARRIED = defaultdict[Link, bytearray](bytearray)
@@ -143,6 +147,21 @@ def test_a_member_that_copies_a_commitment_to_its_own_twin_does_not_get_the_byte
     assert fetched_by(holders, OUTSIDER, copy.reference) is Code.CONTENT_UNAVAILABLE
     assert holders.items(OUTSIDER, "loot") == []
     assert marker.encode() not in on_the_wire(holders, OUTSIDER)
+
+
+def test_a_holder_takes_no_offer_in_the_name_of_another_members_author(holders):
+    author = IdentityName(f"{AUTHOR}/admin")
+    reference = Reference(TwinId(holders.new_twin()), "reported/price", author, os.urandom(32))
+    subjects = tuple(sorted(readers(AUTHOR, READER)))
+    staged = Staged(reference, subjects, 0, time.time_ns() // 1000 + DAY_US)
+    hello = holders.fetch(OUTSIDER, reference).hello
+    offer = OfferContentRequest(hello=hello, content=staged.to_message())
+    with (
+        grpc.insecure_channel(holders.devnet.layout.node(f"{READER}-1").peer_address) as channel,
+        pytest.raises(grpc.RpcError) as caught,
+    ):
+        next(iter(HolderServiceStub(channel).OfferContent(offer)))
+    assert from_rpc(caught.value, "a reader's node").code is Code.ACCESS_DENIED  # type: ignore[arg-type]
 
 
 @pytest.mark.full

@@ -1,4 +1,4 @@
-"""Content between nodes: all that the rest of the node needs of it.
+"""Moves content between nodes, and destroys it. The services call this module.
 
 Behind it, in the order of reading: `channels` (calls to other holders), `offering` (staged content
 to them), `fetching` (content from them), `surveying` (store against state), `reconciling` (the
@@ -15,18 +15,16 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
 from twinledger.node.content.channels import HolderChannels, Lane
 from twinledger.node.content.fetching import Fetcher
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.offering import Offering
 from twinledger.node.content.reconciling import Reconciler
 from twinledger.node.content.statements import Statements
-from twinledger.node.content.surveying import TwinPath
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.resources import Resources
 from twinledger.twins.content.rights import holders_of
-from twinledger.v1.content_service_pb2 import HolderAnswer, StageContentResponse
+from twinledger.v1.content_service_pb2 import StageContentResponse
 from twinledger.v1.holder_service_pb2 import OfferContentRequest
 
 URGENT_MAX: Final = 4
@@ -44,9 +42,9 @@ class Transfers:
         self.reconciler: Reconciler = Reconciler(
             holdings,
             self.fetcher,
-            lambda content: self.accounts.collect(content),  # noqa: PLW0108
+            lambda content: self.statements.collect(content),  # noqa: PLW0108
         )
-        self.accounts: Statements = Statements(
+        self.statements: Statements = Statements(
             holdings=holdings,
             channels=channels,
             reconciler=self.reconciler,
@@ -60,7 +58,7 @@ class Transfers:
         try:
             await self.reconciler.run()
         finally:
-            await self.accounts.chores.close()
+            await self.statements.chores.close()
             await cancel_and_wait(*self._urgent.values())
             await self._channels.close()
 
@@ -95,10 +93,6 @@ class Transfers:
         async with aclosing(offering.run(others, copies)) as steps:
             async for step in steps:
                 yield step
-
-    async def statements(self, twin_id: TwinId, path: str) -> list[HolderAnswer]:
-        """Returns the answer of each member in a path's record."""
-        return await self.accounts.gather(TwinPath(twin_id, path))
 
     async def obtain(self, reference: Reference) -> None:
         """Fetches a version ahead of the others. The fetch goes on if the caller is cancelled.

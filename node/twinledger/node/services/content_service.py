@@ -23,6 +23,7 @@ from twinledger.node.calls.methods import FIELDS, LISTS, MAX_PAGE, Audience, err
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.permits import load_content, require_reader
 from twinledger.node.content.staging import Requests, Staging, next_request
+from twinledger.node.content.surveying import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import find_content
@@ -129,7 +130,7 @@ class ContentService:
                 caller.sender,
                 lambda state: load_content(visibility_of(caller, state), twin_id, path),
             )
-            holders = await self.transfers.statements(twin_id, path)
+            holders = await self.transfers.statements.gather(TwinPath(twin_id, path))
         return pb.GetContentStatusResponse(holders=holders)
 
     @rpc(Audience.LEDGER_READERS, FIELDS)

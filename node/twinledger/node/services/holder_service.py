@@ -94,7 +94,7 @@ class HolderService:
         member = await self._admit(request.hello, certificate, about.min_height, fresh=False)
         path = TwinPath(names.twin_id(about.twin_id), content_path(about.path))
         with self.holdings.stream(member):
-            signed = await self.transfers.accounts.own(path)
+            signed = await self.transfers.statements.own(path)
         return pb.GetStatementResponse(statement=signed)
 
     async def _admit(
