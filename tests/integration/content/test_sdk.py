@@ -130,7 +130,9 @@ async def test_the_holders_of_a_path_are_hidden_from_one_who_may_not_read_it(pro
     request = GetContentStatusRequest(twin_id="pump-30", path="reported/price")
     async with connected(proxy, device) as probe:
         with refused(Code.ACCESS_DENIED):  # the SDK itself would not ask
-            await probe._session.read(lambda node, _: node.content.GetContentStatus(request))
+            await probe._session.read(
+                lambda node, seconds: node.content.GetContentStatus(request, timeout=seconds)
+            )
 
 
 @looped

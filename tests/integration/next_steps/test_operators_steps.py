@@ -192,12 +192,17 @@ def test_a_recovery_is_made_by_the_advice_for_its_errors(user: User, start_devne
     user.follow(Step.WRITE_STATEMENT, output, statement_file="a statement")
     output = user.fail("RECOVERY_INVALID", *recover, "show", "broken")
     parts = {"node_toml": config, "statement_file": "a statement", "join_file": join_file}
-    user.follow(Step.DRAFT_RECOVERY, output, recovery_file="a recovery", **parts)
+    user.follow(Step.DRAFT_RECOVERY, output, answer=None, recovery_file="a recovery", **parts)
     user.type(*recover, "sign", "a recovery", "--identity", key)
     output = user.fail("RECOVERY_SEALED", *recover, "sign", "a recovery", "--identity", key)
     files = {"genesis_file": devnet / "genesis.json", "data_folder": old / "data"}
     output = user.follow(
-        Step.APPLY_RECOVERY, output, recovery_file="a recovery", new_folder="new node", **files
+        Step.APPLY_RECOVERY,
+        output,
+        recovery_file="a recovery",
+        new_folder="new node",
+        answer=None,
+        **files,
     )
     user.type(*recover, "profile", "a recovery", "--out", "recovered", "--key", key)
     with user.follow_until(Step.RUN_NODE, output, UP):
