@@ -124,8 +124,8 @@ async def test_the_holders_of_a_path_are_hidden_from_one_who_may_not_read_it(pro
     async with connected(proxy) as ledger:
         await ledger.identities.admit(device.name, device.public_key, Role.DEVICE)
         await ledger.twins.create("pump-30", set={"price": 1}, readers=[])
-        await ledger.access.grant(
-            "pump-30", "identity:utility/probe", [Permission.READ], path="reported/flow"
+        await ledger.access.revoke(
+            "pump-30", "identity:utility/probe", [Permission.READ], path="reported/price"
         )
     request = GetContentStatusRequest(twin_id="pump-30", path="reported/price")
     async with connected(proxy, device) as probe:
