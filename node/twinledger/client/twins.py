@@ -13,7 +13,7 @@ from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.past import Moment, Past
+from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
@@ -27,7 +27,6 @@ from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
@@ -388,14 +387,9 @@ class Twins:
             if at is None and not device_time:  # a part that is left out would count as removed
                 twin = await self._reads.complete_twin(twin_id, timeout_seconds)
                 return await self._opener.twin(twin, timeout_seconds, is_past=False)
-            try:
-                return await self.get(
-                    twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
-                )
-            except LedgerError as error:
-                if error.code is not Code.TWIN_NOT_YET_CREATED:
-                    raise
-                return None
+            return await if_created(
+                self.get(twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds)
+            )
 
         first, second = await state(before), await state(after)
         return TwinDiff(twin_id, first, second, differences(first, second))
@@ -443,8 +437,8 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND.
         """
-        request = twin_requests.history(twin_id, after_version)
-        return self._opener.updates(self._reads.history(request), is_endless=False)
+        updates = self._reads.history(twin_requests.history(twin_id, after_version))
+        return self._opener.updates(updates, is_endless=False)
 
     async def samples(
         self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None

@@ -46,8 +46,8 @@ def test_paths_are_relative_to_the_file(tmp_path):
 def test_the_content_store_gets_its_quotas_in_bytes(tmp_path):
     path = tmp_path / "node.toml"
     path.write_text(GOOD + "[content]\nquota_mib = 2\nquotas_mib = { maker = 3 }\n")
-    store = load(path).content_store(bytes(32))
-    assert (store.quota_of("utility"), store.quota_of("maker")) == (2 << 20, 3 << 20)
+    quotas = load(path).content_store(bytes(32))._quotas
+    assert (quotas.of("utility"), quotas.of("maker")) == (2 << 20, 3 << 20)
 
 
 @pytest.mark.parametrize("fault", BAD)

@@ -3,7 +3,7 @@
 ``docs/time-travel.md`` says what each answer rests on.
 """
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -24,6 +24,16 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 Moment: TypeAlias = int | datetime | Timestamp
 """A height, or a time: a datetime with a time zone, or a Timestamp."""
+
+
+async def if_created(read: Awaitable[Twin]) -> Twin | None:
+    """Returns the twin that a read of the past gives; None if it did not exist yet."""
+    try:
+        return await read
+    except LedgerError as error:
+        if error.code is not Code.TWIN_NOT_YET_CREATED:
+            raise
+        return None
 
 
 @dataclass(frozen=True, slots=True)

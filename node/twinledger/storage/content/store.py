@@ -255,10 +255,6 @@ class ContentStore:
         finally:
             self._counting.release()
 
-    def quota_of(self, member: str) -> int:
-        """Returns the most bytes that this node keeps for the authors of a member."""
-        return self._quotas.of(member)
-
     # Statements.
 
     def keep_statement(
