@@ -15,8 +15,9 @@ from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_time import ON, Machine
 from tests.walks.walk import Kind, Step
 from twinledger.cli.root import root
-from twinledger.client import OutcomeUnknown, identities, twins
+from twinledger.client import OutcomeUnknown, identities
 from twinledger.client import operations as op
+from twinledger.client.reading import twin_requests
 from twinledger.consensus import election
 from twinledger.credentials.node_keys import public_transports
 from twinledger.devnet.process import NodeProcess
@@ -192,15 +193,18 @@ def test_a_command_that_cannot_write_says_that_nobody_leads(world) -> None:
     for site in world.up[2:]:
         world.end(site, killed=True)
     with pytest.raises(AssertionError, match=r"OUTCOME_UNKNOWN.*NO_LEADER") as raised:
-        world.command("twin", "set", TWIN, "flow=3", "--profile", world.profile("utility"))
+        world.command("twin", "create", "new", "--profile", world.profile("utility"))
     assert "CONNECTION_LOST" not in str(raised.value)
+    # This one first asks whether the property is private, so it knows that nothing was sent.
+    with pytest.raises(AssertionError, match='"code": "NO_LEADER"'):
+        world.command("twin", "set", TWIN, "flow=3", "--profile", world.profile("utility"))
 
 
 @pytest.mark.parametrize("page_size", [2, 500])
 def test_lists_and_traces_show_what_is_certified_while_certification_waits(
     monkeypatch: pytest.MonkeyPatch, page_size: int
 ) -> None:
-    monkeypatch.setattr(twins, "PAGE_SIZE", page_size)
+    monkeypatch.setattr(twin_requests, "PAGE_SIZE", page_size)
     monkeypatch.setattr(identities, "PAGE_SIZE", page_size)
     with simulated(5) as world:
         world.check()

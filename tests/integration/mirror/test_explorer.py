@@ -128,7 +128,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     assert not scrolls_sideways(page)
     page.get_by_role("button", name="Older", exact=True).click()
     expect(card(page, "History")).to_contain_text("private code 1,111")
-    expect(card(page, "History")).to_contain_text("private pin set (erased)")
+    expect(card(page, "History")).to_contain_text("pin set to a private value (erased)")
     page.get_by_role("button", name="Verify: admin of utility stored safe-1's file door").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
     page.get_by_role("button", name="Close").click()

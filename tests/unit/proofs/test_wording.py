@@ -171,7 +171,7 @@ def test_a_company_whose_key_is_disqualified_still_counts():
 def test_every_operation_has_words_for_done_and_for_requested(operation: Operation):
     done, requested = describe(operation, done=True), describe(operation, done=False)
     assert "cannot read" not in done
-    assert done != requested or done.startswith("cast")
+    assert done != requested or done.startswith(("cast", "set "))  # the same in both tenses
 
 
 def test_a_kind_of_operation_without_words_stops_the_import():
@@ -235,7 +235,7 @@ def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
     (link,) = relationships(ledger.state, TwinId("t"))
     history_head = bytes.fromhex(facts["history_head"])
     read = Twin("t", "", "utility", 2, history_head, False, None, 1, properties, (link,))
-    assert facts == to_json(read)
+    assert facts | {"opened": []} == to_json(read)  # private values are proven one by one
 
 
 def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():

@@ -96,13 +96,13 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
 
 
 def _private_effect(detail: ContentDetail) -> tuple[str, str]:
-    name = f"private {words.key(detail.record.path)}"
+    name = words.key(detail.record.path)
     if detail.refusal == Code.NOT_A_READER:
-        return f"{name} set", ""
+        return f"{name} set to a private value", ""
     if detail.refusal:
-        return f"{name} set ({twin_contents.refusal_text(detail)})", ""
+        return f"{name} set to a private value ({twin_contents.refusal_text(detail)})", ""
     misfit = " (does not fit the model)" if detail.mismatch else ""
-    return f"{name}{misfit} ", words.value(detail.value, detail.unit)
+    return f"private {name}{misfit} ", words.value(detail.value, detail.unit)
 
 
 def when(time_us: int) -> None:
