@@ -101,7 +101,7 @@ class TestARealRelease:
         bill = json.loads(text)
         assert bill["metadata"]["component"]["version"] == VERSION
         listed = {each["name"].lower(): each["version"] for each in bill["components"]}
-        assert {"pynacl", "grpcio", "plyvel", "h2"} <= listed.keys()
+        assert {"pynacl", "grpcio", "plyvel", "cryptography"} <= listed.keys()
         assert listed.keys().isdisjoint({"pip", "pytest", "cyclonedx-bom"})
         pinned = (ROOT / "scripts" / "constraints.txt").read_text().lower().splitlines()
         assert {f"{name}=={version}" for name, version in listed.items()} <= set(pinned)
