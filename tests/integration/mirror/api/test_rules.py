@@ -85,7 +85,7 @@ def test_a_bad_request_about_a_rule_gets_a_typed_error(rig: Rig, path, body, med
 
 
 def test_the_proof_of_an_effect_discloses_no_other_effect(rig: Rig, fired):
-    guest = rig.admit("r-guest")
+    guest = rig.admit("r-oven-guest")
     rig.write(*restricted("r-oven", guest, "telemetry/heat", "reported/alarm", "reported/none"))
     for _ in range(KEPT_HEIGHTS):  # so that no state can prove the old value
         rig.write(op.update_twin("r-oven", set={"none": 1}))
