@@ -22,8 +22,8 @@ from tests.unit.proofs.cases import Case, cases
 ROOT = Path(__file__).resolve().parents[3]
 PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
-    *("compiled", "credentials", "dtdl", "files", "maintenance", "mirror"),
-    *("proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
+    *("compiled", "connectors", "credentials", "dtdl", "files", "maintenance", "mirror"),
+    *("predictions", "proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
 }
 
 

@@ -1,0 +1,1 @@
+"""Connectors between the protocols of a plant and the ledger."""

@@ -1,0 +1,1 @@
+"""Forecasts and anomaly scores, and how they compare with what happened."""
