@@ -6,18 +6,6 @@ from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 _HERE = "twinledger.cli"
 
-DEMOS = {
-    "water": LazyCommand(
-        f"{_HERE}.local.water", "water", "demo", "A day of a real water network on four nodes."
-    ),
-}
-
-
-@click.group(cls=LazyGroup, lazy_commands=DEMOS, example="twinledger demo water")
-def demo() -> None:
-    """Runs a demonstration on real input."""
-
-
 _TRYING = "To try it out"
 _USING = "For developers and users"
 _CHECKING = "For auditors and lawyers"
@@ -29,7 +17,7 @@ COMMANDS = {
         f"{_HERE}.local.devnet", "devnet", "node", "Run a trial ledger on this machine.", _TRYING
     ),
     "demo": LazyCommand(
-        f"{_HERE}.root", "demo", "demo", "Watch a demonstration with real data.", _TRYING
+        f"{_HERE}.local.demo", "demo", "demo", "Watch one of five stories on real data.", _TRYING
     ),
     "twin": LazyCommand(
         f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING

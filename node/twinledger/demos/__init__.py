@@ -1,8 +1,19 @@
-"""Demonstrations on real input, which show what the ledger is for and count their own claims.
+"""Stories on real or published data, which show what the ledger is for and count their claims.
 
-Each demonstration is a folder, starts its own local consortium, and ends with a table computed from
-what the nodes serve. Its command, in ``cli/local``, exits 0 only if all claims hold. The
-demonstrations use only the SDK and the devnet.
+A story is `STORY` in ``NAME/story.py``. It plays on a devnet of its own, uses only what any member
+has (the SDK, the command, the mirror), and ends with figures that it has counted.
 
-Read ``water`` first.
+Read in this order: ``stage`` (what a story is, and what it can use), one of the stories, and
+``runner`` (which plays it). The command is in ``cli/local/demo``.
 """
+
+from typing import Final
+
+STORIES: Final = {
+    "water": "A day of a water network, a what-if, and a server that crashes midway.",
+    "machine": "A failing machine: MQTT, a rule, an anomaly score, and a passport.",
+    "parts": "A recall that finds every affected car, and proves that none was left out.",
+    "patient": "Vitals that few may see, consent that ends, and erasure.",
+    "building": "One shared model, sign-offs, and a history that settles a dispute.",
+}
+"""One line for each story, by name. They are here because importing a story takes seconds."""

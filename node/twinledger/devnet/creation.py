@@ -5,7 +5,7 @@ import os
 import random
 import socket
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -66,25 +66,28 @@ def create(
     path: str | Path,
     node_count: int = 4,
     *,
+    members: Sequence[str] = (),
     name: str = "devnet",
     settings: Settings | None = None,
     insecure: bool = False,
 ) -> Layout:
     """Creates a devnet of `node_count` members with one node each, and starts nothing.
 
-    With `insecure` its nodes and clients use plaintext.
+    `members` names them, and then counts instead of `node_count`. With `insecure` its nodes and
+    clients use plaintext.
 
     Raises:
         LedgerError: CONFIG_INVALID if the folder is in use or `node_count` is out of range.
     """
     path = Path(path).resolve()
-    if not 1 <= node_count <= NODES_MAX:
+    if not 1 <= (len(members) or node_count) <= NODES_MAX:
         raise LedgerError(Code.CONFIG_INVALID, f"a devnet has 1 to {NODES_MAX} nodes")
     _claim(path)
-    ports = iter(free_ports(2 * node_count))
+    members = members or _member_names(node_count)
+    ports = iter(free_ports(2 * len(members)))
     nodes = tuple(
         NodeEntry(f"{member}-1", member, f"{HOST}:{next(ports)}", f"{HOST}:{next(ports)}")
-        for member in _member_names(node_count)
+        for member in members
     )
     genesis = _genesis(path, name, nodes)
     write_new_file(genesis_path(path), genesis.raw)

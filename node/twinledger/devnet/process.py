@@ -38,6 +38,11 @@ class Process:
     pid: int
     started: str
 
+    @classmethod
+    def of(cls, pid: int) -> "Process":
+        """Returns the process that has this id now; if there is none, one that has exited."""
+        return cls(pid, _start_of(pid) or "")
+
     @property
     def runs(self) -> bool:
         """Whether it has not exited."""
@@ -261,7 +266,7 @@ def start_detached(arguments: Sequence[str], log: Path, cwd: Path | None = None)
         child = subprocess.Popen(  # noqa: S603 - this Python, with our own arguments
             [sys.executable, *arguments],
             cwd=cwd,
-            env=_environment(),
+            env=child_environment(),
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
@@ -287,7 +292,7 @@ def log_tail(log: Path, bytes_max: int = _LOG_TAIL_BYTES) -> str:
         return ""
 
 
-def _environment() -> dict[str, str]:
+def child_environment() -> dict[str, str]:
     """Returns an environment in which a child imports the same sources as this process."""
     paths = (str(Path(each).absolute()) for each in sys.path if each)
     return {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}

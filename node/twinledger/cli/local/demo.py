@@ -1,0 +1,102 @@
+"""The command `twinledger demo`."""
+
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import webbrowser
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import DIRECTORY, json_option
+from twinledger.cli.shell.output import print_json, print_json_line, print_table
+from twinledger.demos import STORIES
+from twinledger.ledger.catalogue.steps import Step
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger demo
+twinledger demo water --dir water-demo
+""",
+)
+@click.argument("story", type=click.Choice(list(STORIES)), required=False)
+@click.option("--short", is_flag=True, help="Play the story on less data.")
+@click.option(
+    "--dir",
+    "folder",
+    type=DIRECTORY,
+    help="Keep the nodes' data and the story's files in this new folder.",
+)
+@click.option(
+    "--explore/--no-explore",
+    default=None,
+    help="End in the web explorer, and run until Ctrl-C. [default: on a terminal]",
+)
+@json_option
+def demo(
+    story: str | None, short: bool, folder: Path | None, explore: bool | None, as_json: bool
+) -> None:
+    """Plays a story on real or published data; without a name it lists the stories.
+
+    It starts one node for each company of the story on this machine. At the end it prints figures
+    that it has counted on the ledger, and exits 0 only if each is what the input says it must be.
+    """
+    if story is None:
+        if as_json:
+            print_json([{"name": name, "summary": line} for name, line in STORIES.items()])
+        else:
+            print_table(["story", "what happens"], list(STORIES.items()))
+        return
+    if explore is None:
+        explore = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
+    failures = _play(story, folder, short=short, explore=explore, as_json=as_json)
+    for failure in failures:
+        click.echo(f"The story failed: {failure}.", err=True)
+    if failures:
+        click.get_current_context().exit(1)
+
+
+def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: bool) -> list[str]:
+    """Plays a story and returns its failures. The data of one that failed is always kept."""
+    from twinledger.demos.runner import ending_json, load_story, played, print_ending
+
+    story = load_story(name)
+    folder = kept or Path(tempfile.mkdtemp(prefix=f"twinledger-{name}-"))
+    keep = True
+    try:
+        with played(story, folder, short=short, quiet=as_json, explore=explore) as (devnet, ending):
+            if as_json:
+                print_json_line(ending_json(ending))
+            else:
+                print_ending(ending)
+            if explore and not ending.failures:
+                _explore(f"{devnet.mirror.url()}{ending.view}")
+        keep = kept is not None or bool(ending.failures)
+        return ending.failures
+    finally:
+        if not keep:
+            shutil.rmtree(folder)
+        elif (files := folder / "files").exists():
+            if any(files.iterdir()):
+                click.echo(f"The story's commands ran in {files}, which has its files.", err=True)
+            start = next_command(Step.START_DEVNET, devnet=folder)
+            click.echo(f"The nodes' data is kept: {start}", err=True)
+
+
+def _explore(url: str) -> None:
+    """Opens the explorer, and returns on Ctrl-C or when the terminal is closed."""
+    with suppress(KeyboardInterrupt):
+        for number in (signal.SIGHUP, signal.SIGTERM):
+            signal.signal(number, signal.default_int_handler)
+        click.echo(f"The explorer shows this story at {url}", err=True)
+        click.echo("Ctrl-C stops it, and the nodes.", err=True)
+        # Some browsers return only when their window is closed.
+        threading.Thread(target=webbrowser.open, args=[url], daemon=True).start()
+        threading.Event().wait()

@@ -1,0 +1,279 @@
+"""A story, its ending, and the stage on which it plays: a running devnet and a terminal."""
+
+import asyncio
+import http.client
+import json
+import os
+import shlex
+import signal
+import sys
+import time
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from rich.console import Console
+from rich.padding import Padding
+from rich.text import Text
+
+from twinledger.client import Identity, Ledger, Operation, connect
+from twinledger.client.connection.read_tokens import bearer_token
+from twinledger.client.operations import admit_identity
+from twinledger.devnet.control import STOP_SECONDS, Devnet
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
+from twinledger.devnet.process import Process, child_environment, start_detached
+from twinledger.ledger.catalogue.steps import PROGRAM
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.read_token import MIRROR_METHOD
+from twinledger.ledger.roles import Role
+from twinledger.ledger.untrusted import legible
+
+PATIENCE_SECONDS: Final = 120.0
+"""The limit of every wait. It is long because the machine may have much else to do."""
+
+_COMMAND: Final = ("-m", "twinledger.cli")
+_POLL_SECONDS: Final = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class Figure:
+    """One result of a story.
+
+    Attributes:
+        name: What was counted, in a buyer's words.
+        value: The count, from the ledger, the nodes or the mirror.
+        expected: What it must be, derived from the input alone; None if it is only reported.
+        note: A unit or a remark.
+    """
+
+    name: str
+    value: float | str
+    expected: float | str | None = None
+    note: str = ""
+
+    @property
+    def holds(self) -> bool:
+        """Whether it is what it must be."""
+        return self.expected is None or self.value == self.expected
+
+
+@dataclass(frozen=True, slots=True)
+class Ending:
+    """A story's figures, and the path of the explorer's page that shows the story."""
+
+    figures: Sequence[Figure]
+    view: str = "/"
+
+    @property
+    def failures(self) -> list[str]:
+        """A phrase for each figure that is not what it must be."""
+        wrong = (each for each in self.figures if not each.holds)
+        return [f"{each.name}: {each.value} instead of {each.expected}" for each in wrong]
+
+
+@dataclass(frozen=True, slots=True)
+class Story:
+    """A story.
+
+    Attributes:
+        title: Its headline, and the name of its ledger.
+        members: The founders. Each runs one node; the first also runs the mirror.
+        play: Plays it on running nodes.
+    """
+
+    title: str
+    members: tuple[str, ...]
+    play: "Callable[[Stage], Awaitable[Ending]]"
+
+
+@dataclass(frozen=True, slots=True)
+class CommandResult:
+    """The exit code and the output of a command."""
+
+    returncode: int
+    stdout: str
+    stderr: str
+
+    def json(self) -> Any:
+        """Returns the output of a command that was given `--json`."""
+        return json.loads(self.stdout)
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorClient:
+    """Asks the devnet's mirror over HTTP."""
+
+    layout: Layout
+    url: str
+
+    async def get(self, path: str, identity: str | None = None) -> Any:
+        """Returns the JSON at a path such as /api/v1/twins, as an identity may see it.
+
+        Without an identity it asks as the first member's admin.
+
+        Raises:
+            LedgerError: The mirror's own refusal.
+        """
+        headers = {}
+        if identity is not None:
+            layout, now_us = self.layout, time.time_ns() // 1000
+            key, node = layout.identity(identity), _node_of(layout, layout.default_member).name
+            token = bearer_token(key, layout.chain_id, node, MIRROR_METHOD, now_us)
+            headers["Authorization"] = f"Bearer {token}"
+        return await asyncio.to_thread(self._get, path, headers)
+
+    def _get(self, path: str, headers: Mapping[str, str]) -> Any:
+        address = self.url.removeprefix("http://")
+        with closing(http.client.HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
+            connection.request("GET", path, headers=headers)
+            response = connection.getresponse()
+            answer = json.load(response)
+        if response.status != http.HTTPStatus.OK:
+            raise LedgerError(Code(answer["code"]), f"the mirror says: {answer['message']}")
+        return answer
+
+
+class Stage:
+    """Everything that a story can use.
+
+    Attributes:
+        devnet: The running nodes. A story in which a member joins replaces it.
+        short: Whether to play the short form, which the tests use.
+        folder: A folder for the story's files, in which its commands run.
+        cleanup: Closed when the story ends, before the nodes stop.
+    """
+
+    def __init__(
+        self, devnet: Devnet, console: Console, cleanup: AsyncExitStack, *, short: bool
+    ) -> None:
+        self.devnet = devnet
+        self.short = short
+        self.folder = devnet.layout.path / "files"
+        self.folder.mkdir()
+        self.cleanup = cleanup
+        self._console = console
+
+    @contextmanager
+    def step(self, title: str) -> Iterator[None]:
+        """Prints a heading, and a spinner while the work lasts. Steps do not nest."""
+        self._console.print(Text.assemble(("• ", "cyan"), (title, "bold")))
+        with self._console.status(""):
+            yield
+
+    def say(self, text: str) -> None:
+        """Narrates."""
+        lines = "\n".join(map(legible, text.splitlines()))
+        self._console.print(Padding(Text(lines), (0, 0, 0, 2), expand=False))
+
+    async def admit(self, roles: Mapping[str, str | Role]) -> dict[str, Identity]:
+        """Has the members' admins admit new identities, and saves their keys in the devnet."""
+        layout = self.devnet.layout
+        keys = {name: Identity.generate(name) for name in roles}
+        admissions: dict[str, list[Operation]] = {}
+        for name, role in roles.items():
+            key = keys[name]
+            key.save(layout.key_file(name))
+            parsed = Role[role.upper()] if isinstance(role, str) else role
+            admission = admit_identity(name, key.public_key, parsed)
+            admissions.setdefault(key.member, []).append(admission)
+
+        async def admit_own(member: str) -> None:
+            admin = layout.identity(f"{member}/{DEFAULT_IDENTITY}")
+            async with self._client(admin) as ledger:
+                await ledger.submit(*admissions[member])
+
+        await asyncio.gather(*map(admit_own, admissions))
+        return keys
+
+    async def connect(self, identity: str) -> Ledger:
+        """Returns a client of an identity at its member's node, which sees all earlier writes."""
+        client = self._client(self.devnet.layout.identity(identity))
+        ledger = await self.cleanup.enter_async_context(client)
+        await ledger.linearize()
+        return ledger
+
+    def _client(self, identity: Identity) -> AbstractAsyncContextManager[Ledger]:
+        layout = self.devnet.layout
+        return connect(
+            _node_of(layout, identity.member).client_address,
+            profile=layout.profile,
+            identity=identity,
+            timeout_seconds=PATIENCE_SECONDS,
+        )
+
+    async def run(self, *arguments: object, check: bool = True) -> CommandResult:
+        """Prints a `twinledger` command and runs it in `folder`. Its output is not printed.
+
+        Raises:
+            LedgerError: INTERNAL if it fails and `check` is set; TimeoutError if it hangs.
+        """
+        words = self._announce(arguments)
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, *_COMMAND, *words),
+            cwd=self.folder,
+            env=child_environment(),
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+        )
+        try:
+            stdout, stderr = await asyncio.wait_for(process.communicate(), PATIENCE_SECONDS)
+        finally:
+            if process.returncode is None:
+                process.kill()
+        result = CommandResult(await process.wait(), stdout.decode(), stderr.decode())
+        if check and result.returncode:
+            output = (result.stderr or result.stdout).strip()
+            raise LedgerError(Code.INTERNAL, f"{shlex.join([PROGRAM, *words])} failed: {output}")
+        return result
+
+    def start(self, *arguments: object, log: str) -> Process:
+        """Prints a `twinledger` command and leaves it running until the story ends.
+
+        Its output goes to the file `log` in `folder`.
+        """
+        words = self._announce(arguments)
+        process = Process.of(start_detached([*_COMMAND, *words], self.folder / log, self.folder))
+
+        def stop() -> None:
+            process.send(signal.SIGTERM)
+            process.end(time.monotonic() + STOP_SECONDS)
+
+        self.cleanup.callback(stop)
+        return process
+
+    def _announce(self, arguments: Sequence[object]) -> list[str]:
+        """Prints a command and returns its arguments, with paths relative to `folder`."""
+        words = [
+            os.path.relpath(self.folder / each, self.folder)
+            if isinstance(each, Path)
+            else str(each)
+            for each in arguments
+        ]
+        line = Text(f"  $ {shlex.join([PROGRAM, *words])}", style="dim")
+        self._console.print(line, soft_wrap=True)
+        return words
+
+    async def mirror(self) -> MirrorClient:
+        """Returns the mirror once it has every earlier write; starts it if necessary.
+
+        Raises:
+            LedgerError: CONNECTION_LOST if it stopped; MIRROR_NOT_READY if it is late.
+        """
+        layout, process = self.devnet.layout, self.devnet.mirror
+        process.start(layout)
+        async with self._client(layout.identity()) as ledger:
+            height = await ledger.linearize()
+        url = await asyncio.to_thread(process.wait, PATIENCE_SECONDS, caught_up=True)
+        mirror, deadline = MirrorClient(layout, url), time.monotonic() + PATIENCE_SECONDS
+        while (await mirror.get("/api/v1/status"))["height"] < height:
+            if time.monotonic() > deadline:
+                raise LedgerError(Code.MIRROR_NOT_READY, f"it has not reached block {height}")
+            await asyncio.sleep(_POLL_SECONDS)
+        return mirror
+
+
+def _node_of(layout: Layout, member: str) -> NodeEntry:
+    return next((each for each in layout.nodes if each.member == member), layout.nodes[0])
