@@ -32,7 +32,6 @@ GUIDES = [
     for name in (
         "cli.md",
         "commands.md",
-        "demos.md",
         "graphs.md",
         "models.md",
         "privacy.md",
@@ -45,7 +44,7 @@ GUIDES = [
         "what-if.md",
     )
 ]
-ALL = [FRONT_PAGE, *GUIDES, *sorted(OPERATIONS.glob("*.md"))]
+ALL = [FRONT_PAGE, *GUIDES, *sorted(DOCS.glob("stories/*.md")), *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
 """Pages that begin without the program, and so clone it and build an environment."""
 APART = [OPERATIONS / name for name in ("README.md", "join.md", "evidence.md")]

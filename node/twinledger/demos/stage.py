@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from rich.console import Console
-from rich.padding import Padding
 from rich.text import Text
 
 from twinledger.client import Identity, Ledger, Operation, connect
@@ -164,8 +163,9 @@ class Stage:
 
     def say(self, text: str) -> None:
         """Narrates."""
-        lines = "\n".join(map(legible, text.splitlines()))
-        self._console.print(Padding(Text(lines), (0, 0, 0, 2), expand=False))
+        for line in text.splitlines():
+            for part in Text(legible(line)).wrap(self._console, self._console.width - 2):
+                self._console.print(Text("  ") + part, soft_wrap=True)
 
     async def admit(self, roles: Mapping[str, str | Role]) -> dict[str, Identity]:
         """Has the members' admins admit new identities, and saves their keys in the devnet."""

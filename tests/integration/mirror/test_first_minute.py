@@ -1,17 +1,59 @@
 """A devnet comes with a mirror, and the demonstration ends in the explorer."""
 
 import json
+import os
+import pty
+import re
 import shutil
+import signal
+import subprocess
+import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
 
-from tests.integration.mirror.screenshot import demonstration, photograph
+from tests.integration.stories.screenshot import photograph
 from tests.user import WITHIN_S, User
 from twinledger.devnet.control import take_down
 from twinledger.devnet.mirror import MirrorProcess
+
+_ADDRESS = re.compile(r"The explorer shows this story at (\S+)")
+
+
+@contextmanager
+def demonstration(*arguments: str, browser: str) -> Iterator[str]:
+    """Yields the explorer's address when the demonstration has come to it; then presses Ctrl-C."""
+    ours, terminal = pty.openpty()
+    with subprocess.Popen(
+        [sys.executable, "-m", "twinledger.cli", "demo", "water", *arguments],
+        stdin=terminal,
+        stdout=terminal,  # a few kilobytes, which the terminal's buffer holds
+        stderr=subprocess.PIPE,
+        env=os.environ | {"BROWSER": browser},
+        text=True,
+    ) as process:
+        try:
+            yield _address(process)
+        finally:
+            process.send_signal(signal.SIGINT)
+            _, errors = process.communicate(timeout=120)
+            os.close(ours)
+            os.close(terminal)
+    assert process.returncode == 0, errors
+
+
+def _address(process: "subprocess.Popen[str]") -> str:
+    assert process.stderr is not None
+    lines = []
+    for line in process.stderr:
+        if match := _ADDRESS.search(line):
+            return match[1]
+        lines.append(line)
+    raise AssertionError("".join(lines))
 
 
 def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_deleted(
@@ -56,13 +98,15 @@ def test_on_a_terminal_the_demonstration_opens_the_map_and_runs_until_interrupte
     browser.write_text(f'#!/bin/sh\necho "$1" >{opened}.new && mv {opened}.new {opened}\n')
     browser.chmod(0o755)
     folder = tmp_path / "D"
-    with demonstration("--steps", "4", "--dir", str(folder), browser=str(browser)) as url:
-        with urlopen(f"{url}/api/v1/twins/tank-1", timeout=WITHIN_S) as answer:
+    with demonstration("--short", "--dir", str(folder), browser=str(browser)) as url:
+        mirror, _, query = url.partition("/map?")
+        assert "twin=tank-2" in query
+        with urlopen(f"{mirror}/api/v1/twins/tank-1", timeout=WITHIN_S) as answer:
             assert b"level" in answer.read()
         photograph(url, tmp_path / "map.png")
         deadline = time.monotonic() + WITHIN_S
         while not opened.exists():
             assert time.monotonic() < deadline, "no browser was opened"
             time.sleep(0.1)
-        assert opened.read_text() == f"{url}/map\n"
+        assert opened.read_text() == f"{url}\n"
     assert take_down(folder).stopped == ()

@@ -211,6 +211,6 @@ def test_a_recovery_is_made_by_the_advice_for_its_errors(user: User, start_devne
 
 @pytest.mark.full
 def test_the_devnet_that_the_demonstration_kept_is_started_again(user: User):
-    output = user.type("demo", "water", "--steps", 4, "--dir", "the demo")
+    output = user.type("demo", "water", "--short", "--dir", "the demo")
     with user.follow_until(Step.START_DEVNET, output, "regulator-1"):
         user.type("twin", "list", "--devnet", "the demo")
