@@ -1,1 +1,34 @@
-"""Connectors between the protocols of a plant and the ledger."""
+"""Connectors between the protocols of a plant and the ledger.
+
+A connector turns what it receives into readings and puts them into an `Outbox`, which gets each
+into the ledger once. docs/connectors/own.md shows how to write one.
+
+Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``store`` (its file),
+``delivery`` (from the file to the ledger), ``outcomes`` (what became of a stored transaction) and
+``problems`` (each is reported once). ``mqtt/`` is a connector that stands on them.
+"""
+
+from twinledger.connectors.outbox import Outbox
+from twinledger.connectors.problems import Problem, Problems
+from twinledger.connectors.readings import Answer, Kind, Reading
+from twinledger.connectors.store import (
+    Rejection,
+    Status,
+    read_rejections,
+    read_status,
+    request_retry,
+)
+
+__all__ = [
+    "Answer",
+    "Kind",
+    "Outbox",
+    "Problem",
+    "Problems",
+    "Reading",
+    "Rejection",
+    "Status",
+    "read_rejections",
+    "read_status",
+    "request_retry",
+]

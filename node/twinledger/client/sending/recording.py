@@ -8,7 +8,7 @@ it, or it expired.
 import heapq
 import math
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby, repeat
 from typing import Final, NamedTuple
@@ -28,12 +28,12 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
 from twinledger.v1 import telemetry_pb2
 
-_PER_BLOCK: Final = 4
+PER_BLOCK: Final = 4
 """A transaction takes at most a quarter of a block's work, so that others' are not held up."""
 _SAMPLE_BYTES: Final = 18
 """The most that a time and a number take in a batch, until the year 4000."""
 
-_ABOUT_SAMPLES: Final = frozenset({Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED})
+ABOUT_SAMPLES: Final = frozenset({Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED})
 """The rejections that a single sample can cause. All others concern a series or a twin."""
 _SEARCH_STEPS_MAX: Final = 48
 """How often a series is halved in one flush. Every rejected half stays in a block, and if the model
@@ -94,6 +94,21 @@ class _Batch(NamedTuple):
     samples: Samples
     message: telemetry_pb2.Batch
     cost: Cost
+
+
+class CauseSearch:
+    """Decides, during one flush, which rejected transactions are halved."""
+
+    def __init__(self) -> None:
+        self._steps = Counter[Hashable]()
+
+    def goes_on(self, series: Collection[Hashable], sample_count: int, code: Code) -> bool:
+        """Counts a rejection of samples of these series, and returns whether to halve them."""
+        if len(series) > 1:
+            return True
+        (only,) = series
+        self._steps[only] += 1
+        return sample_count > 1 and code in ABOUT_SAMPLES and self._steps[only] <= _SEARCH_STEPS_MAX
 
 
 class Recorder:
@@ -162,19 +177,15 @@ class Recorder:
 
     async def send_around_rejections(self) -> None:
         """Sends like `send`, but halves a rejected transaction until the cause is left alone."""
-        steps = Counter[tuple[str, str]]()
+        search = CauseSearch()
         while self._queue:
             try:
                 await self.send()
             except Rejected as rejection:
                 batches = self._queue.popleft()
                 series = {(each.twin_id, each.message.series) for each in batches}
-                if len(series) == 1:
-                    steps.update(series)
-                is_searched = len(series) > 1 or (
-                    rejection.code in _ABOUT_SAMPLES and steps[min(series)] <= _SEARCH_STEPS_MAX
-                )
-                if is_searched and (len(batches) > 1 or len(batches[0].samples) > 1):
+                count = sum(len(each.samples) for each in batches)
+                if search.goes_on(series, count, rejection.code):
                     self._queue.extendleft(reversed(self._halves(batches)))
                 else:
                     self._rejected += _unrecorded(batches, rejection)
@@ -235,7 +246,7 @@ def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[l
         for each in cut_into_batches(of_series)
         for batch in _fitting_batches(twin_id, series, each, limits)
     )
-    room = Room.of(limits, per_block=_PER_BLOCK)
+    room = Room.of(limits, per_block=PER_BLOCK)
     return [*room.pack((each.twin_id, each.cost, each) for each in batches)]
 
 
@@ -284,7 +295,7 @@ def _fitting_batches(
     """Cuts a batch further, until each part fits a transaction."""
     for part in _parts(samples, 1 + len(samples) * _SAMPLE_BYTES // limits.max_transaction_bytes):
         batch = _batch(twin_id, series, part, limits)
-        share = Room.of(limits, per_block=_PER_BLOCK).share(batch.cost)
+        share = Room.of(limits, per_block=PER_BLOCK).share(batch.cost)
         if len(part) == 1 or share <= 1:
             yield batch
         else:

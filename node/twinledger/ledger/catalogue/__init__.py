@@ -12,6 +12,7 @@ from twinledger.ledger.catalogue.admission import ADMISSION
 from twinledger.ledger.catalogue.callers import CALLERS
 from twinledger.ledger.catalogue.client import CLIENT
 from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.catalogue.connectors import CONNECTORS
 from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
@@ -44,6 +45,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Proofs": PROOFS,
     "Nodes and their data": NODE,
     "Mirrors": MIRROR,
+    "Connectors": CONNECTORS,
     "The client's side": CLIENT,
 }
 

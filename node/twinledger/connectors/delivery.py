@@ -1,0 +1,300 @@
+"""Moves rows from the file to the ledger, one transaction at a time.
+
+Each transaction is signed, stored, sent, and then removed from the file with its outcome. Whoever
+starts here, after a crash or a lost connection, first settles the stored one.
+
+A rejected transaction stays in a block. Two things keep those few: a series with a rejection is
+paused, so that its readings are tried together, and the search for a bad sample asks a node to
+simulate each half.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
+
+from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.content.private_paths import overlap
+from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.operations import Operation
+from twinledger.client.samples import Samples, check_not_ahead
+from twinledger.client.sending import recording
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.recording import ABOUT_SAMPLES, PER_BLOCK, CauseSearch
+from twinledger.connectors.outcomes import settle
+from twinledger.connectors.problems import Problems
+from twinledger.connectors.readings import Kind, Row
+from twinledger.connectors.store import Pending, Store
+from twinledger.ledger.canonical import decode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+
+_Result = TypeVar("_Result")
+
+LEDGER: Final = "the ledger"
+"""The subject of problems that hold up all readings."""
+_ROUND_ROWS_MAX: Final = 20_000
+_ROUND_BYTES_MAX: Final = 8 * 2**20
+_PAUSE_SECONDS_MIN: Final = 2.0
+_PAUSE_SECONDS_MAX: Final = 300.0
+_PAUSES_MAX: Final = 100_000
+_QUIET_SECONDS: Final = 60.0
+"""How long a series must have been free of rejections for its problem to end."""
+_LOOKUPS_AT_ONCE: Final = 16
+
+
+class OnDisk(Protocol):
+    """Runs a method of the store in the store's thread."""
+
+    def __call__(self, method: Callable[..., _Result], /, *arguments: Any) -> Awaitable[_Result]:
+        """Returns the method's result."""
+
+
+class _Load(NamedTuple):
+    """The content of one transaction."""
+
+    rows: list[Row]
+    operations: list[Operation]
+
+
+class _Pause(NamedTuple):
+    seconds: float
+    ends_at: float
+
+
+class Delivery:
+    """Sends the rows of one store. It keeps nothing in memory that a crash may not lose."""
+
+    def __init__(self, store: Store, on_disk: OnDisk, problems: Problems, one_by_one: bool) -> None:
+        self._store = store
+        self._on_disk = on_disk
+        self._problems = problems
+        self._one_by_one = one_by_one
+        self._pauses: dict[str, _Pause] = {}
+        """The subjects whose latest round had a rejection."""
+        self._rejected = set[str]()
+        """The subjects with a rejection in this round."""
+        self._height = 0
+        """A certified height. Whatever is signed now can only be in a later block."""
+
+    def end_pauses(self) -> None:
+        """Has the next round try the paused series too."""
+        self._pauses = {key: each._replace(ends_at=0) for key, each in self._pauses.items()}
+
+    async def send_round(self, ledger: Ledger) -> bool:
+        """Sends the oldest rows, and returns whether more may be due at once.
+
+        Raises:
+            LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
+        """
+        self._height = self._height or (await ledger.head()).header.height
+        if pending := await self._on_disk(self._store.pending):
+            await self._settle(ledger, pending)
+        if await self._on_disk(self._store.requeue):
+            self.end_pauses()
+        now = time.monotonic()
+        paused = [subject for subject, pause in self._pauses.items() if pause.ends_at > now]
+        rows = await self._on_disk(self._store.oldest, _ROUND_ROWS_MAX, _ROUND_BYTES_MAX, paused)
+        self._rejected.clear()
+        suspects = set(self._pauses)
+        search, by_subject = CauseSearch(), _by_subject(rows)
+        await self._send(ledger, [row for row in rows if row.subject not in suspects], search)
+        for subject, of_subject in by_subject.items():
+            if subject in suspects:
+                await self._send(ledger, of_subject, search)
+            if subject not in self._rejected:
+                self._pauses.pop(subject, None)
+                self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
+        return len(rows) == _ROUND_ROWS_MAX or sum(row.size for row in rows) >= _ROUND_BYTES_MAX
+
+    async def _send(self, ledger: Ledger, rows: list[Row], search: CauseSearch) -> None:
+        """Sends rows, and halves each rejected transaction until the cause is left alone."""
+        limits = session_of(ledger).limits
+        rows = await self._without_hopeless(rows, limits, ledger.now_us)
+        loads = deque(_loads(rows, limits, self._one_by_one))
+        is_searching = bool(rows) and rows[0].subject in self._pauses
+        while loads:
+            load = loads.popleft()
+            if len(public := await self._without_private(ledger, load.rows)) < len(load.rows):
+                loads.extendleft(reversed([*_loads(public, limits)]))
+                continue
+            by_subject = _by_subject(load.rows)
+            rejection = None
+            if is_searching and len(by_subject) == 1:
+                rejection = await _foreseen(ledger, load)
+            rejection = rejection or await self._commit(ledger, load)
+            if rejection is None:
+                continue
+            is_searching = True
+            if search.goes_on(by_subject, len(load.rows), rejection.code):
+                parts = [part for half in _halves(by_subject) for part in _loads(half, limits)]
+                loads.extendleft(reversed(parts))
+            else:
+                await self._reject(load.rows, rejection)
+
+    async def _commit(self, ledger: Ledger, load: _Load) -> Rejected | None:
+        """Signs, stores and sends a transaction, and returns its rejection, if any."""
+        pending = Pending(ledger.sign(*load.operations), self._height, load.rows)
+        await self._on_disk(self._store.begin, pending)
+        failure = await self._settle(ledger, pending)
+        if isinstance(failure, Expired):
+            raise failure  # the next round signs anew, before any later row
+        return failure
+
+    async def _settle(self, ledger: Ledger, pending: Pending) -> Rejected | Expired | None:
+        """Stores the outcome of the pending transaction, and returns why it had no effect."""
+        failure = None
+        try:
+            self._height = await settle(ledger, pending)
+        except (Rejected, Expired) as error:
+            failure = error
+            await self._on_disk(self._store.abandon)
+        except LedgerError as error:
+            if error.code is not Code.READING_UNCERTAIN:
+                raise
+            await self._reject(pending.rows, error)
+        else:
+            await self._on_disk(self._store.finish, pending.rows)
+        self._problems.resolve(LEDGER)
+        return failure
+
+    async def _reject(self, rows: Sequence[Row], error: LedgerError) -> None:
+        discarded = self._store.status.discarded
+        await self._on_disk(self._store.reject, rows, error)
+        for subject, of_subject in _by_subject(rows).items():
+            self._problems.report(subject, error, len(of_subject))
+            if subject not in self._rejected:
+                self._rejected.add(subject)
+                previous = self._pauses.pop(subject, _Pause(0, 0)).seconds
+                seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
+                self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
+                if len(self._pauses) > _PAUSES_MAX:
+                    del self._pauses[next(iter(self._pauses))]
+        if count := self._store.status.discarded - discarded:
+            self._problems.report("rejected readings", LedgerError(Code.READINGS_DISCARDED), count)
+
+    async def _without_hopeless(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
+        """Sets aside the rows that this ledger's limits or time rule out; returns the others."""
+        hopeless: dict[tuple[str, Code], tuple[LedgerError, list[Row]]] = {}
+        checked, others = set[str](), []
+        for row in rows:
+            try:
+                _check(row, limits, now_us, is_first=row.subject not in checked)
+            except LedgerError as error:
+                hopeless.setdefault((row.subject, error.code), (error, []))[1].append(row)
+            else:
+                checked.add(row.subject)
+                others.append(row)
+        for reason, of_subject in hopeless.values():
+            await self._reject(of_subject, reason)
+        return others
+
+    async def _without_private(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
+        """Sets aside the values of private properties; returns the other rows.
+
+        The ledger would reject them too, but in a block, for every member to read.
+        """
+        twins = iter({row.twin for row in rows if row.kind == Kind.PROPERTY})
+        private: dict[str, list[str]] = {}
+        while some := [*islice(twins, _LOOKUPS_AT_ONCE)]:
+            lookups = map(ledger.content.private_paths, some)
+            results = await asyncio.gather(*lookups, return_exceptions=True)
+            for twin, paths in zip(some, results, strict=True):
+                if isinstance(paths, BaseException):
+                    raise paths
+                private[twin] = paths
+        withheld = set[str]()
+        for subject, (row, *more) in _by_subject(rows).items() if private else ():
+            paths = private[row.twin] if row.kind == Kind.PROPERTY else []
+            if any(overlap(f"reported/{row.name}", path) for path in paths):
+                withheld.add(subject)
+                detail = f"{row.name} of {row.twin}; nothing was sent"
+                await self._reject([row, *more], LedgerError(Code.PROPERTY_IS_PRIVATE, detail))
+        return [row for row in rows if row.subject not in withheld] if withheld else rows
+
+
+def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
+    """Raises what the ledger would, as far as that needs no state."""
+    if row.kind != Kind.ANSWER:
+        check_not_ahead(row.name, row.time_us, now_us)
+    if row.kind != Kind.SAMPLE:
+        if Room.of(limits).share(Cost.of(row.operation(), limits)) > 1:
+            raise LedgerError(Code.TOO_LARGE, f"a value of {len(row.value):,} bytes")
+    elif is_first or isinstance(decode(row.value), list | dict):
+        recording.pack({row.twin: {row.name: _samples([row])}}, limits)
+
+
+async def _foreseen(ledger: Ledger, load: _Load) -> Rejected | None:
+    """Returns the rejection that a simulation shows for a value.
+
+    No other counts, because a simulation takes a twin that this identity may not read for absent.
+    """
+    try:
+        await ledger.simulate(*load.operations)
+    except LedgerError as error:
+        if isinstance(error, Rejected) and error.code in ABOUT_SAMPLES:
+            return error
+    return None
+
+
+def _by_subject(rows: Iterable[Row]) -> dict[str, list[Row]]:
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(row.subject, []).append(row)
+    return groups
+
+
+def _halves(by_subject: dict[str, list[Row]]) -> list[list[Row]]:
+    """Divides the subjects, or else the rows of the only one."""
+    groups = [*by_subject.values()]
+    if len(groups) == 1:
+        groups = [[row] for row in groups[0]]
+    halves = groups[: len(groups) // 2], groups[len(groups) // 2 :]
+    return [sorted((row for each in half for row in each), key=lambda r: r.id) for half in halves]
+
+
+def _samples(rows: Sequence[Row]) -> Samples:
+    samples = Samples()  # they were checked before they were stored
+    samples.times_us += [row.time_us for row in rows]
+    samples.values += [decode(row.value) for row in rows]
+    return samples
+
+
+def _loads(rows: Sequence[Row], limits: Limits, one_by_one: bool = False) -> Iterator[_Load]:
+    """Packs rows into transactions: first the samples, then properties and answers in order."""
+    samples = [row for row in rows if row.kind == Kind.SAMPLE]
+    for run in _runs_without_repetition(samples) if one_by_one else [samples]:
+        yield from _sample_loads(run, limits)
+    others = [(row, row.operation()) for row in rows if row.kind != Kind.SAMPLE]
+    items = ((str(row.id), Cost.of(each, limits), (row, each)) for row, each in others)
+    for packed in Room.of(limits, per_block=PER_BLOCK).pack(items):
+        yield _Load([row for row, _ in packed], [each for _, each in packed])
+
+
+def _runs_without_repetition(rows: Iterable[Row]) -> Iterator[list[Row]]:
+    """Cuts rows wherever a series would occur for the second time."""
+    run: dict[str, Row] = {}
+    for row in rows:
+        if row.subject in run:
+            yield [*run.values()]
+            run = {}
+        run[row.subject] = row
+    yield [*run.values()]
+
+
+def _sample_loads(rows: Sequence[Row], limits: Limits) -> Iterator[_Load]:
+    samples: dict[str, dict[str, Samples]] = {}
+    unpacked = {}
+    for of_series in _by_subject(rows).values():
+        twin, name = of_series[0].twin, of_series[0].name
+        samples.setdefault(twin, {})[name] = _samples(of_series)
+        unpacked[twin, name] = iter(of_series)
+    for batches in recording.pack(samples, limits):
+        packed = [
+            row
+            for batch in batches
+            for row in islice(unpacked[batch.twin_id, batch.message.series], len(batch.samples))
+        ]
+        yield _Load(packed, recording.operations_of(batches))

@@ -1,0 +1,352 @@
+"""`Outbox` keeps a connector's readings on disk until each is on the ledger once.
+
+Three tasks share one thread for the file: one stores what callers put, one sends, and one saves
+the open problems for other processes to read. Stopping them at any point is as safe as a crash.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, NamedTuple, Self, TypeVar
+
+from twinledger.client.connecting import connect
+from twinledger.client.connection.failures import RETRYABLE, cancel_and_wait
+from twinledger.client.wire import PropertyValue, Value, from_message, to_message
+from twinledger.connectors.delivery import LEDGER, Delivery
+from twinledger.connectors.problems import Problem, Problems, log_problem
+from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row
+from twinledger.connectors.store import Status, Store, request_retry
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
+from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.errors import Code, LedgerError
+
+_Result = TypeVar("_Result")
+
+MARKS_MAX: Final = 200_000
+_MARK_KEY_LENGTH_MAX: Final = 1000
+_COMMIT_ROWS_MAX: Final = 20_000
+"""From this many rows on, further calls wait for the next commit."""
+_TIMEOUT_SECONDS: Final = 10.0
+"""How long the ledger may be silent before that is a problem."""
+_TICK_SECONDS: Final = 1.0
+"""The pause after a failure, and between two looks at what no caller announces."""
+_OUTBOX: Final = "the outbox"
+
+
+class _Put(NamedTuple):
+    rows: list[Row]
+    marks: dict[str, bytes | None]
+    stored: "asyncio.Future[None]"
+
+
+class Outbox:
+    """A queue on disk in front of the ledger, for use in `async with`.
+
+    It opens and accepts readings while the ledger is down. Leaving the block does not wait for the
+    ledger: what is left is sent when the file is opened again. Call `flush` to wait.
+
+    Attributes:
+        problems: Its problems, to which a connector adds its own.
+    """
+
+    def __init__(
+        self,
+        path: Path | str,
+        *,
+        profile: Profile | Path | str,
+        identity: Identity,
+        addresses: str | Sequence[str] = (),
+        max_bytes: int = 2**30,
+        max_age_seconds: float = 1.0,
+        one_by_one: bool = False,
+        on_problem: Callable[[Problem], object] = log_problem,
+    ) -> None:
+        """Prepares an outbox; entering it opens the file.
+
+        Args:
+            path: Its file, on a local disk. It is created if it is missing.
+            profile: The ledger's profile, as for `connect`.
+            identity: The identity that signs.
+            addresses: The nodes to try first, as for `connect`.
+            max_bytes: The size of waiting readings from which `put` waits.
+            max_age_seconds: How long readings are collected for one transaction.
+            one_by_one: Send each sample of a series in a transaction of its own, so that rules see
+                them all. That is much slower.
+            on_problem: Called when a problem begins and when it ends. By default it is logged.
+        """
+        if not (max_bytes > 0 and max_age_seconds >= 0):
+            detail = "max_bytes must be positive, and max_age_seconds must not be negative"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self.problems: Problems = Problems(on_problem)
+        self._path, self._profile, self._identity = Path(path), profile, identity
+        self._addresses, self._one_by_one = addresses, one_by_one
+        self._max_bytes, self._max_age_seconds = max_bytes, max_age_seconds
+        self._puts = deque[_Put]()
+        self._due_at = 0.0
+        """When the next round of sending begins, by the monotonic clock."""
+        self._wake_writer, self._wake_sender = asyncio.Event(), asyncio.Event()
+        self._progress = asyncio.Event()
+        """Set and replaced after each round, and when the outbox stops."""
+        self._stopped: LedgerError | None = _not_open()
+        self._stack: AsyncExitStack | None = None
+
+    async def __aenter__(self) -> Self:
+        """Opens the file and starts sending.
+
+        Raises:
+            LedgerError: OUTBOX_IN_USE, OUTBOX_FOREIGN, OUTBOX_INVALID, OUTBOX_UNWRITABLE;
+                CONFIG_INVALID for a bad profile; NO_SUCH_NODE.
+        """
+        if self._stack is not None:
+            raise LedgerError(Code.BAD_REQUEST, "an outbox is used for one `async with` block only")
+        profile = self._profile
+        chain_id = (
+            profile if isinstance(profile, Profile) else Profile.load(Path(profile))
+        ).chain_id
+        async with AsyncExitStack() as stack:
+            self._thread = stack.enter_context(ThreadPoolExecutor(1, "outbox"))
+            opening = self._thread.submit(
+                Store, self._path, chain_id, self._identity.name, self._max_bytes
+            )
+            # Also if this call is cancelled: the file must not stay locked.
+            stack.callback(
+                self._thread.submit, lambda: opening.exception() or opening.result().close()
+            )
+            self._store = await asyncio.wrap_future(opening)
+            self._marks = await self._on_disk(self._store.marks)
+            self._delivery = Delivery(self._store, self._on_disk, self.problems, self._one_by_one)
+            self._stopped = None
+            tasks = [asyncio.create_task(each()) for each in (self._write, self._send, self._note)]
+            for task in tasks:
+                task.add_done_callback(self._stop)
+            stack.push_async_callback(cancel_and_wait, *tasks)
+            self._tasks, self._stack = tasks, stack.pop_all()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._stack is not None:
+            await self._stack.aclose()
+
+    async def put(
+        self,
+        readings: Iterable[Reading | Answer] = (),
+        marks: Mapping[str, Value] | None = None,
+    ) -> None:
+        """Returns once the readings and the marks are on disk, all or none; waits while it is full.
+
+        Concurrent calls are stored in their order. A reading that the outbox has had is dropped. If
+        the call is cancelled or the process dies, the readings may be stored: put them again.
+
+        Args:
+            readings: Readings, and answers to commands.
+            marks: Values for `mark` to return, such as a position in the source. None deletes one.
+
+        Raises:
+            LedgerError: BAD_REQUEST for too many marks; the error that has stopped the outbox.
+        """
+        self._require_running()
+        encoded = {key: _encoded_mark(key, value) for key, value in (marks or {}).items()}
+        new = sum(value is not None and key not in self._marks for key, value in encoded.items())
+        if new and len(self._marks) + new > MARKS_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"an outbox keeps at most {MARKS_MAX:,} marks")
+        stored = asyncio.get_running_loop().create_future()
+        self._puts.append(_Put([each.row() for each in readings], encoded, stored))
+        self._wake_writer.set()
+        await stored
+
+    def mark(self, key: str) -> PropertyValue:
+        """Returns the value of a mark that is on disk; None if there is none."""
+        self._require_running()
+        return decode(self._marks[key]) if key in self._marks else None
+
+    def status(self) -> Status:
+        """Returns its counts and its open problems."""
+        if self._stack is None:
+            raise _not_open()
+        return replace(self._store.status, problems=self.problems.open)
+
+    async def flush(self) -> None:
+        """Returns once all readings stored so far are on the ledger or set aside as rejected.
+
+        It waits for as long as the ledger is down; `asyncio.timeout` limits that.
+        """
+        self._require_running()
+        last_id = await self._on_disk(self._store.last_id)
+        while True:
+            progress = self._progress
+            self._require_running()
+            if await self._on_disk(self._store.is_settled, last_id):
+                return
+            self._hurry()
+            await progress.wait()
+
+    async def retry(self, *, uncertain: bool = False) -> int:
+        """Queues the rejected readings again, and returns their number; see `request_retry`."""
+        self._require_running()
+        count = await self._on_disk(lambda: request_retry(self._path, uncertain=uncertain))
+        self._hurry()
+        return count
+
+    def _require_running(self) -> None:
+        if self._stopped is not None:
+            raise self._stopped
+
+    async def _on_disk(self, method: Callable[..., _Result], /, *arguments: Any) -> _Result:
+        return await asyncio.wrap_future(self._thread.submit(method, *arguments))
+
+    def _hurry(self) -> None:
+        self._delivery.end_pauses()
+        self._due_at = 0.0
+        self._wake_sender.set()
+
+    async def _write(self) -> None:
+        """Stores the calls that wait, many in one commit."""
+        while True:
+            self._wake_writer.clear()
+            room = self._max_bytes - self._store.status.waiting_bytes
+            if room > self._max_bytes // 2:
+                self.problems.resolve(_OUTBOX, Code.OUTBOX_FULL)
+            if puts := self._next_puts(room):
+                await self._store_puts(puts)
+                continue
+            if self._puts:
+                detail = f"{self._store.status.waiting:,} readings wait"
+                self.problems.report(_OUTBOX, LedgerError(Code.OUTBOX_FULL, detail))
+                self._hurry()
+            await self._wake_writer.wait()
+
+    def _next_puts(self, room: int) -> list[_Put]:
+        """Returns the first calls in line. The last of them may take more than the room."""
+        self._puts = deque(each for each in self._puts if not each.stored.done())
+        puts, count = [], 0
+        for each in self._puts:
+            if (each.rows and room <= 0) or count >= _COMMIT_ROWS_MAX:
+                break
+            puts.append(each)
+            room, count = room - sum(row.size for row in each.rows), count + len(each.rows)
+        return puts
+
+    async def _store_puts(self, puts: list[_Put]) -> None:
+        marks = {key: value for each in puts for key, value in each.marks.items()}
+        try:
+            await self._on_disk(self._store.add, [row for each in puts for row in each.rows], marks)
+        except LedgerError as error:
+            await self._pause_after(error)
+            return
+        self.problems.resolve(_OUTBOX, Code.OUTBOX_UNWRITABLE)
+        for key, value in marks.items():
+            if value is None:
+                self._marks.pop(key, None)
+            else:
+                self._marks[key] = value
+        for each in puts:
+            if not each.stored.done():
+                each.stored.set_result(None)
+        self._due_at = min(self._due_at, time.monotonic() + self._max_age_seconds)
+        self._wake_sender.set()
+
+    async def _send(self) -> None:
+        """Connects, and sends round after round. It connects anew after any failure."""
+        while True:
+            try:
+                async with connect(
+                    self._addresses,
+                    profile=self._profile,
+                    identity=self._identity,
+                    timeout_seconds=_TIMEOUT_SECONDS,
+                ) as ledger:
+                    while True:
+                        self._due_at = time.monotonic() + max(self._max_age_seconds, _TICK_SECONDS)
+                        if await self._delivery.send_round(ledger):
+                            self._due_at = 0.0
+                        self.problems.resolve(LEDGER)
+                        self._announce_progress()
+                        await self._until_due()
+            except LedgerError as error:
+                self._announce_progress()
+                await self._pause_after(error)
+
+    async def _until_due(self) -> None:
+        while (seconds := self._due_at - time.monotonic()) > 0:
+            self._wake_sender.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(seconds):
+                    await self._wake_sender.wait()
+
+    async def _note(self) -> None:
+        while True:
+            await asyncio.sleep(_TICK_SECONDS)
+            if (problems := self.problems.open) != self._store.status.problems:
+                try:
+                    await self._on_disk(self._store.note, problems)
+                except LedgerError as error:
+                    await self._pause_after(error)
+
+    async def _pause_after(self, error: LedgerError) -> None:
+        """Reports a failure that may pass, and waits. A damaged file stops the outbox."""
+        if error.code is Code.OUTBOX_INVALID:
+            raise error
+        if error.code is Code.OUTBOX_UNWRITABLE:
+            self.problems.report(_OUTBOX, error)
+        else:
+            self.problems.report(LEDGER, _as_delay(error))
+        await asyncio.sleep(_TICK_SECONDS)
+
+    def _announce_progress(self) -> None:
+        self._progress.set()
+        self._progress = asyncio.Event()
+        self._wake_writer.set()
+
+    def _stop(self, task: "asyncio.Task[None]") -> None:
+        """Fails all calls, now and later, because one of the tasks has ended."""
+        error = None if task.cancelled() else task.exception()
+        if self._stopped is None:
+            self._stopped = _not_open()
+            if error is not None:
+                self._stopped = _typed(error)
+                self.problems.report(_OUTBOX, self._stopped)
+        for other in self._tasks:
+            other.cancel()
+        for each in self._puts:
+            if not each.stored.done():
+                each.stored.set_exception(self._stopped)
+        self._announce_progress()
+
+
+def _as_delay(error: LedgerError) -> LedgerError:
+    """Returns one error for all faces of an outage, without the advice to send again by hand."""
+    is_outage = error.code in RETRYABLE or error.code is Code.EXPIRED
+    return LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error
+
+
+def _typed(error: BaseException) -> LedgerError:
+    if isinstance(error, LedgerError):
+        return error
+    typed = LedgerError(Code.INTERNAL, repr(error))
+    typed.__cause__ = error
+    return typed
+
+
+def _not_open() -> LedgerError:
+    return LedgerError(Code.BAD_REQUEST, "an outbox works only within its `async with` block")
+
+
+def _encoded_mark(key: str, value: Value) -> bytes | None:
+    raw = None if value is None else encode(from_message(to_message(value)))
+    if (
+        len(key) > _MARK_KEY_LENGTH_MAX
+        or not key.isprintable()
+        or len(raw or b"") > VALUE_BYTES_MAX
+    ):
+        detail = (
+            f"a mark has a key of at most {_MARK_KEY_LENGTH_MAX:,} printable characters, and a"
+            f" value of at most {VALUE_BYTES_MAX:,} bytes"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return raw

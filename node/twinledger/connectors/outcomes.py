@@ -1,0 +1,96 @@
+"""Finds out what became of a stored transaction, however long ago it was signed.
+
+Nearly always, sending the same bytes again tells. But a node confirms an expiry only by a later
+block, and only if it has been running since: after a restart it may have forgotten the id. In that
+case the history of one of the transaction's twins decides, since it is proven to be complete.
+"""
+
+from contextlib import aclosing, suppress
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.ledger import Ledger
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.connectors.store import Pending
+from twinledger.ledger.errors import Code, LedgerError
+
+_UNREADABLE = frozenset({Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.PRUNED})
+
+
+async def settle(ledger: Ledger, pending: Pending) -> int:
+    """Returns a certified height once it is proven that the transaction took effect.
+
+    Raises:
+        NoEffect: it did not, and never will.
+        LedgerError: READING_UNCERTAIN if this identity can never find out; any other if it may
+            find out later.
+    """
+    transaction = pending.transaction
+    try:
+        # Certified, or one node could have readings deleted from the file, or recorded twice.
+        return (await ledger.send(transaction, certified=True)).height
+    except OutcomeUnknown:
+        if ledger.now_us <= transaction.expires_at_us:
+            raise
+        height = await _height_after_expiry(ledger, pending)
+        if height is None:
+            raise
+    label = f"transaction {transaction.id.hex()}"
+    for twin_id in dict.fromkeys(row.twin for row in pending.rows):
+        try:
+            is_there = await _is_in_history(ledger, twin_id, pending, height)
+        except LedgerError as error:
+            if error.code not in _UNREADABLE:
+                raise
+        else:
+            if is_there:
+                return height
+            raise Expired(label)
+    raise LedgerError(Code.READING_UNCERTAIN, label)
+
+
+async def _height_after_expiry(ledger: Ledger, pending: Pending) -> int | None:
+    """Returns a certified height from which the transaction cannot take effect, if there is one."""
+    expires_at_us = pending.transaction.expires_at_us
+    header = (await ledger.head()).header
+    if header.time_us <= expires_at_us:
+        # On an idle ledger, block time stands still. Request 0 never exists: nothing changes.
+        with suppress(Rejected):
+            answer = operations.answer_command(pending.rows[0].twin, "none", 0)
+            await ledger.submit(answer, certified=True)
+        header = (await ledger.head()).header
+    return header.height if header.time_us > expires_at_us else None
+
+
+async def _is_in_history(ledger: Ledger, twin_id: str, pending: Pending, height: int) -> bool:
+    """Returns whether the transaction updated a twin; raises ACCESS_DENIED if that is withheld."""
+    twin = await ledger.twins.get(twin_id)
+    if twin.height < height:
+        raise LedgerError(Code.HEIGHT_NOT_REACHED, f"{twin.height} of {height}")
+    # Finds a version from before the signing. A withheld update proves nothing about its height.
+    before, after = 0, twin.version + 1
+    while after - before > 1:
+        middle = (before + after) // 2
+        update = await _update(ledger, twin_id, middle)
+        if not update.withheld and update.origin.height <= pending.height:
+            before = middle
+        else:
+            after = middle
+    is_withheld = False
+    async with aclosing(ledger.twins.history(twin_id, after_version=before)) as updates:
+        async for update in updates:
+            if update.withheld:
+                is_withheld = True
+            elif update.origin.transaction_id == pending.transaction.id:
+                return True
+            elif update.origin.block_time_us > pending.transaction.expires_at_us:
+                break
+    if is_withheld:
+        raise LedgerError(Code.ACCESS_DENIED, f"updates of {twin_id} are withheld")
+    return False
+
+
+async def _update(ledger: Ledger, twin_id: str, version: int) -> TwinUpdate:
+    async with aclosing(ledger.twins.history(twin_id, after_version=version - 1)) as updates:
+        return await anext(updates)

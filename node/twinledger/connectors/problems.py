@@ -1,0 +1,110 @@
+"""Reports each problem once, counts its repetitions, and reports its end."""
+
+import logging
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+PROBLEMS_MAX: Final = 200
+"""How many open problems have a subject of their own. Further ones share one for each code."""
+OTHERS: Final = "further subjects"
+_SUBJECT_LENGTH_MAX: Final = 300
+_MESSAGE_LENGTH_MAX: Final = 1000
+
+_logger = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """Something that a person should know. Its texts are safe to print.
+
+    Attributes:
+        code: The error's code.
+        subject: What it concerns, such as a topic, a series or "the ledger".
+        message: The error's message when it first occurred.
+        next_step: The advice.
+        count: How often it has occurred, or how many readings it has hit.
+        ended: Whether this is the report of its end.
+    """
+
+    code: Code
+    subject: str
+    message: str
+    next_step: str
+    count: int = 1
+    ended: bool = False
+
+    def __str__(self) -> str:
+        if self.ended:
+            return f"{self.subject}: {self.code} has ended (count: {self.count:,})."
+        return f"{self.subject}: {self.code}: {self.message} Next: {self.next_step}"
+
+
+def log_problem(problem: Problem) -> None:
+    """Logs a problem as a warning, which Python prints unless logging is configured otherwise."""
+    _logger.warning("%s", problem)
+
+
+class Problems:
+    """The open problems of one connector, by code and subject. For one thread only."""
+
+    def __init__(
+        self,
+        on_problem: Callable[[Problem], object] = log_problem,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """`on_problem` is called when a problem begins and when it ends."""
+        self._on_problem = on_problem
+        self._clock = clock
+        self._open: dict[str, dict[Code, tuple[Problem, float]]] = {}
+        """By subject and code, each with the time of its latest occurrence."""
+
+    @property
+    def open(self) -> tuple[Problem, ...]:
+        """The problems that have not ended, with their counts."""
+        return tuple(each for codes in self._open.values() for each, _ in codes.values())
+
+    def report(self, subject: str, error: LedgerError, count: int = 1) -> None:
+        """Reports a new problem, or counts a known one."""
+        label = subject = printable(subject, _SUBJECT_LENGTH_MAX)
+        is_known = error.code in self._open.get(subject, ())
+        if not is_known and sum(map(len, self._open.values())) >= PROBLEMS_MAX:
+            subject = OTHERS
+        codes = self._open.setdefault(subject, {})
+        if error.code in codes:
+            problem, _ = codes[error.code]
+            codes[error.code] = replace(problem, count=problem.count + count), self._clock()
+            return
+        message = printable(error.message, _MESSAGE_LENGTH_MAX)
+        if subject != label:
+            message += f" The first is {label}."
+        problem = Problem(error.code, subject, message, printable(error.next_step), count)
+        codes[error.code] = problem, self._clock()
+        self._announce(problem)
+
+    def resolve(self, subject: str, code: Code | None = None, quiet_seconds: float = 0) -> None:
+        """Ends a subject's problems, or the one with `code`. It does nothing if there is none.
+
+        One that occurred within `quiet_seconds` stays open. Otherwise a sensor whose every second
+        value is bad would be reported for each of them.
+        """
+        if not self._open:
+            return
+        subject = printable(subject, _SUBJECT_LENGTH_MAX)
+        codes = self._open.get(subject, {})
+        for problem, latest in [*codes.values()]:
+            if code in (None, problem.code) and self._clock() - latest >= quiet_seconds:
+                del codes[problem.code]
+                self._announce(replace(problem, ended=True))
+        if not codes:
+            self._open.pop(subject, None)
+
+    def _announce(self, problem: Problem) -> None:
+        try:
+            self._on_problem(problem)
+        except Exception:  # a broken report must not stop the readings
+            _logger.exception("cannot report this problem: %s", problem)

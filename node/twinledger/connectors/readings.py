@@ -1,0 +1,144 @@
+"""The things that a connector puts into an outbox, and the rows in which they wait."""
+
+import hashlib
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final, NamedTuple
+
+from twinledger.arguments.checking import checked_fields
+from twinledger.arguments.forms import Time
+from twinledger.client import operations
+from twinledger.client.samples import sample_of
+from twinledger.client.wire import Value, from_message, to_message
+from twinledger.ledger import names
+from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import PATH_DEPTH_MAX
+
+VALUE_BYTES_MAX: Final = 65_536
+_ROW_BYTES: Final = 40
+"""About what a row takes in the file besides its names and its value."""
+
+
+class Kind(StrEnum):
+    """What a row becomes on the ledger."""
+
+    SAMPLE = "sample"
+    """A sample of a series."""
+    PROPERTY = "property"
+    """The new value of a reported property."""
+    ANSWER = "answer"
+    """The answer to a command; only for `Answer`."""
+
+
+class Row(NamedTuple):
+    """A reading or an answer as it is stored.
+
+    Attributes:
+        kind: A value of `Kind`.
+        twin: The twin's id.
+        name: The series, property or command.
+        time_us: The reading's time; for an answer, the request's number.
+        value: The canonical encoding of the value; for an answer, of its result and its error.
+        id: Its position in the order of arrival; 0 until it is stored.
+    """
+
+    kind: str
+    twin: str
+    name: str
+    time_us: int
+    value: bytes
+    id: int = 0
+
+    @property
+    def subject(self) -> str:
+        """Names its series, property or command. Rows with the same subject keep their order."""
+        return f"{self.kind} {self.name} of {self.twin}"
+
+    @property
+    def size(self) -> int:
+        """The bytes that it counts towards an outbox's `max_bytes`."""
+        return _ROW_BYTES + len(self.twin) + len(self.name) + len(self.value)
+
+    @property
+    def digest(self) -> bytes:
+        """Is the same for two rows only if one repeats the other."""
+        head = f"{self.subject} {self.time_us} ".encode()
+        return hashlib.blake2b(head + self.value, digest_size=16).digest()
+
+    def operation(self) -> operations.Operation:
+        """Returns the operation of a property or an answer. Samples share theirs."""
+        value: Any = decode(self.value)
+        if self.kind == Kind.PROPERTY:
+            changes = {self.name: value}
+            return operations.update_twin(self.twin, set=changes, observed_at=self.time_us)
+        result, error = value
+        return operations.answer_command(self.twin, self.name, self.time_us, result, error=error)
+
+
+@checked_fields
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """A value that a device measured.
+
+    Attributes:
+        twin: The twin's id.
+        name: The series, or the path of the reported property.
+        time: When it was measured: a datetime with a zone, or microseconds since 1970.
+        value: The value.
+        kind: SAMPLE or PROPERTY.
+
+    Raises:
+        LedgerError: no ledger accepts its names, its time or its value, such as a NaN.
+    """
+
+    twin: str
+    name: str
+    time: Time
+    value: Value
+    kind: Kind = Kind.SAMPLE
+
+    def __post_init__(self) -> None:
+        self.row()
+
+    def row(self) -> Row:
+        """Returns it as it is stored."""
+        if self.kind == Kind.SAMPLE:
+            return _row(self.kind, self.twin, self.name, *sample_of(self.time, self.value))
+        if self.kind != Kind.PROPERTY:
+            raise LedgerError(Code.BAD_REQUEST, "a reading is a sample or a property")
+        time_us, _ = sample_of(self.time, 0.0)
+        return _row(self.kind, self.twin, self.name, time_us, from_message(to_message(self.value)))
+
+
+@checked_fields
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """A device's answer to a command: it is done, perhaps with a `result`, or has an `error`.
+
+    Raises:
+        LedgerError: as `Reading`.
+    """
+
+    twin: str
+    name: str
+    number: int
+    result: Value = None
+    error: str | None = None
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.number < 2**63:
+            raise LedgerError(Code.BAD_REQUEST, "no request has such a number")
+        self.row().operation()
+
+    def row(self) -> Row:
+        """Returns it as it is stored."""
+        value = from_message(to_message([self.result, self.error]))
+        return _row(Kind.ANSWER, self.twin, self.name, self.number, value)
+
+
+def _row(kind: Kind, twin: str, name: str, time_us: int, value: object) -> Row:
+    raw = encode(value)
+    if len(raw) > VALUE_BYTES_MAX:
+        raise LedgerError(Code.TOO_LARGE, f"a value of {len(raw):,} of {VALUE_BYTES_MAX:,} bytes")
+    return Row(str(kind), names.twin_id(twin), names.path(name, PATH_DEPTH_MAX), time_us, raw)

@@ -1,0 +1,389 @@
+"""The file of an outbox: one SQLite database, in which each step is one synced transaction.
+
+A row is in `queue` until its outcome is known. It then leaves, perhaps for `rejected`, in the same
+step that removes its transaction from `pending`. So after a crash a row is either in the pending
+transaction, or in none that can take effect.
+"""
+
+import fcntl
+import json
+import os
+import sqlite3
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.wire import PropertyValue
+from twinledger.connectors.problems import Problem
+from twinledger.connectors.readings import Kind, Row
+from twinledger.files.durable import sync_directory
+from twinledger.ledger.canonical import decode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+SEEN_MAX: Final = 500_000
+"""How many of the latest readings are remembered, to recognise their repeats."""
+REJECTED_MAX: Final = 100_000
+REJECTED_BYTES_MAX: Final = 64 * 2**20
+"""The most that is kept of rejected readings. The oldest are discarded, and counted."""
+_DETAIL_LENGTH_MAX: Final = 300
+_APPLICATION_ID: Final = int.from_bytes(b"TLO1")
+"""Marks the file as an outbox of this format."""
+
+_ROW: Final = "kind, twin, name, time_us, value, id"
+_COLUMNS: Final = "kind TEXT, twin TEXT, name TEXT, time_us INTEGER, value BLOB, size INTEGER"
+_SCHEMA: Final = f"""
+BEGIN;
+CREATE TABLE state (
+    chain_id BLOB, identity TEXT, max_bytes INTEGER, problems TEXT DEFAULT '[]',
+    waiting INTEGER DEFAULT 0, waiting_bytes INTEGER DEFAULT 0, accepted INTEGER DEFAULT 0,
+    recorded INTEGER DEFAULT 0, repeats INTEGER DEFAULT 0, rejected INTEGER DEFAULT 0,
+    rejected_bytes INTEGER DEFAULT 0, discarded INTEGER DEFAULT 0, retry INTEGER DEFAULT 0
+);
+CREATE TABLE queue (id INTEGER PRIMARY KEY AUTOINCREMENT, {_COLUMNS});
+CREATE TABLE rejected (id INTEGER PRIMARY KEY, {_COLUMNS}, code TEXT, detail TEXT);
+CREATE INDEX rejected_properties ON rejected (twin, name) WHERE kind = 'property';
+CREATE TABLE pending (id BLOB, raw BLOB, expires_at_us INTEGER, height INTEGER, row_ids TEXT);
+CREATE TABLE seen (id INTEGER PRIMARY KEY, digest BLOB UNIQUE);
+CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
+PRAGMA application_id = {_APPLICATION_ID};
+"""
+_AMONG: Final = "IN (SELECT value FROM json_each(?))"
+_RETRY_REJECTED: Final = 1
+_RETRY_UNCERTAIN: Final = 2
+
+# ruff: noqa: S608 - statements are composed only of this module's constants
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The counts of an outbox since its file was made. Answers count as readings.
+
+    `accepted` is always the sum of `waiting`, `recorded`, `rejected` and `discarded`.
+
+    Attributes:
+        waiting: Readings on disk that are not known to be on the ledger.
+        waiting_bytes: Their size.
+        max_bytes: The size at which `put` waits.
+        accepted: Readings that were put, without repeats.
+        recorded: Readings on the ledger.
+        repeats: Readings that were dropped because the outbox had had them.
+        rejected: Readings that are set aside, and can be retried.
+        discarded: Rejected readings that are gone: the table was full, or a property has a newer
+            value.
+        problems: The open problems.
+    """
+
+    waiting: int
+    waiting_bytes: int
+    max_bytes: int
+    accepted: int
+    recorded: int
+    repeats: int
+    rejected: int
+    discarded: int
+    problems: tuple[Problem, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    """The rejected readings of one series, property or command that have the same code.
+
+    Attributes:
+        kind: What they are.
+        twin: The twin's id.
+        name: The series, property or command.
+        count: How many there are.
+        time_us: The time of the latest one; for an answer, the request's number.
+        value: Its value.
+        error: Why it was rejected.
+    """
+
+    kind: Kind
+    twin: str
+    name: str
+    count: int
+    time_us: int
+    value: PropertyValue
+    error: LedgerError
+
+
+class Pending(NamedTuple):
+    """A transaction that may have been sent, a height before it was signed, and its rows."""
+
+    transaction: SignedTransaction
+    height: int
+    rows: Sequence[Row]
+
+
+@contextmanager
+def _typed_errors(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except (sqlite3.OperationalError, OSError) as error:
+        raise LedgerError(Code.OUTBOX_UNWRITABLE, f"{path}: {error}") from error
+    except sqlite3.DatabaseError as error:
+        raise LedgerError(Code.OUTBOX_INVALID, f"{path}: {error}") from error
+
+
+def _connect(path: Path) -> sqlite3.Connection:
+    return sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, isolation_level=None)
+
+
+def _require_outbox(database: sqlite3.Connection, path: Path) -> None:
+    if database.execute("PRAGMA application_id").fetchone() != (_APPLICATION_ID,):
+        raise LedgerError(Code.OUTBOX_INVALID, f"{path} holds something else")
+
+
+def _status(database: sqlite3.Connection) -> Status:
+    counts = "waiting, waiting_bytes, max_bytes, accepted, recorded, repeats, rejected, discarded"
+    state = database.execute(f"SELECT {counts}, problems FROM state").fetchone()
+    problems = [Problem(**each | {"code": _code(each["code"])}) for each in json.loads(state[-1])]
+    fields: list[Any] = [*state[:-1], tuple(problems)]
+    return Status(*fields)
+
+
+def _code(name: str) -> Code:
+    return Code.__members__.get(name, Code.INTERNAL)  # another release may have written it
+
+
+def _ids(rows: Sequence[Row]) -> str:
+    return json.dumps([row.id for row in rows])
+
+
+class Store:
+    """An open outbox file. It is used by one thread, and each method that writes is atomic.
+
+    Attributes:
+        status: The counts after the latest step. Any thread may read it.
+    """
+
+    def __init__(self, path: Path, chain_id: bytes, identity: str, max_bytes: int) -> None:
+        """Opens or creates the file, and locks it against other outboxes.
+
+        Raises:
+            LedgerError: OUTBOX_IN_USE, OUTBOX_FOREIGN, OUTBOX_INVALID or OUTBOX_UNWRITABLE.
+        """
+        self._path = path
+        with _typed_errors(path), ExitStack() as stack:
+            # A file of its own: closing any descriptor of the database would drop SQLite's locks.
+            lock = os.open(f"{path.resolve()}.lock", os.O_RDWR | os.O_CREAT, 0o600)
+            stack.callback(os.close, lock)
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise LedgerError(Code.OUTBOX_IN_USE, str(path)) from None
+            if not path.exists():
+                path.touch(0o600)
+                sync_directory(path.parent)
+            self._database = stack.enter_context(closing(_connect(path)))
+            self._prepare(chain_id, identity)
+            with self._step() as execute:
+                execute("UPDATE state SET max_bytes = ?, problems = '[]'", (max_bytes,))
+            self.close = stack.pop_all().close
+
+    def _prepare(self, chain_id: bytes, identity: str) -> None:
+        execute = self._database.execute
+        execute("PRAGMA synchronous = FULL")
+        if execute("SELECT count(*) FROM sqlite_master").fetchone() == (0,):
+            execute("PRAGMA journal_mode = WAL")
+            self._database.executescript(_SCHEMA)
+            execute("INSERT INTO state (chain_id, identity) VALUES (?, ?)", (chain_id, identity))
+            execute("COMMIT")
+        _require_outbox(self._database, self._path)
+        execute("PRAGMA cache_size = -32000")  # in KiB: the index of `seen` is read at random
+        its_chain_id, its_identity = execute("SELECT chain_id, identity FROM state").fetchone()
+        if (its_chain_id, its_identity) != (chain_id, identity):
+            owner = f"{printable(its_identity)} on chain {its_chain_id.hex()}"
+            raise LedgerError(Code.OUTBOX_FOREIGN, f"{self._path} is that of {owner}")
+
+    @contextmanager
+    def _step(self) -> Iterator[Any]:
+        with _typed_errors(self._path):
+            self._database.execute("BEGIN IMMEDIATE")
+            with self._database:
+                yield self._database.execute
+                status = _status(self._database)
+            self.status: Status = status
+
+    def _count(self, **amounts: int) -> None:
+        sums = ", ".join(f"{name} = {name} + :{name}" for name in amounts)
+        self._database.execute(f"UPDATE state SET {sums}", amounts)
+
+    def marks(self) -> dict[str, bytes]:
+        """Returns all marks, with encoded values."""
+        with _typed_errors(self._path):
+            return dict(self._database.execute("SELECT key, value FROM marks"))
+
+    def add(self, rows: Sequence[Row], marks: Mapping[str, bytes | None]) -> None:
+        """Queues the rows that are no repeats, and sets or deletes marks."""
+        with self._step() as execute:
+            remember = "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
+            new = [
+                (*row[:5], row.size) for row in rows if execute(remember, (row.digest,)).rowcount
+            ]
+            self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?)", new)
+            execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
+            size, count = sum(each[-1] for each in new), len(new)
+            self._count(
+                accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count
+            )
+            for key, value in marks.items():
+                if value is None:
+                    execute("DELETE FROM marks WHERE key = ?", (key,))
+                else:
+                    execute("INSERT OR REPLACE INTO marks VALUES (?, ?)", (key, value))
+
+    def oldest(self, count_max: int, bytes_max: int, without: Collection[str]) -> list[Row]:
+        """Returns the oldest rows of the queue, but none of the subjects in `without`."""
+        subject = "kind || ' ' || name || ' of ' || twin"
+        query = f"SELECT {_ROW} FROM queue WHERE {subject} NOT {_AMONG} ORDER BY id LIMIT ?"
+        rows = []
+        with _typed_errors(self._path), closing(self._database.cursor()) as cursor:
+            for row in map(Row._make, cursor.execute(query, (json.dumps([*without]), count_max))):
+                rows.append(row)
+                if (bytes_max := bytes_max - row.size) <= 0:
+                    break
+        return rows
+
+    def last_id(self) -> int:
+        """Returns the id of the newest row that was ever queued; 0 if there is none."""
+        with _typed_errors(self._path):
+            query = "SELECT max(seq) FROM sqlite_sequence"
+            return int(self._database.execute(query).fetchone()[0] or 0)
+
+    def is_settled(self, last_id: int) -> bool:
+        """Returns whether all rows up to an id have left the queue, and no retry is due."""
+        with _typed_errors(self._path):
+            query = "SELECT NOT (retry OR EXISTS (SELECT 1 FROM queue WHERE id <= ?)) FROM state"
+            return bool(self._database.execute(query, (last_id,)).fetchone()[0])
+
+    def pending(self) -> Pending | None:
+        """Returns the transaction whose outcome is not stored yet, if there is one."""
+        with _typed_errors(self._path):
+            execute = self._database.execute
+            for *signed, height, ids in execute("SELECT * FROM pending").fetchall():
+                rows = execute(f"SELECT {_ROW} FROM queue WHERE id {_AMONG} ORDER BY id", (ids,))
+                return Pending(SignedTransaction(*signed), height, [*map(Row._make, rows)])
+        return None
+
+    def begin(self, pending: Pending) -> None:
+        """Stores a transaction. Only then may it be sent."""
+        signed, height, rows = pending
+        with self._step() as execute:
+            values = signed.id, signed.raw, signed.expires_at_us, height, _ids(rows)
+            execute("INSERT INTO pending VALUES (?, ?, ?, ?, ?)", values)
+
+    def abandon(self) -> None:
+        """Forgets the pending transaction, which has no effect. Its rows stay in the queue."""
+        with self._step() as execute:
+            execute("DELETE FROM pending")
+
+    def finish(self, rows: Sequence[Row]) -> None:
+        """Forgets the pending transaction and its rows, which are on the ledger."""
+        with self._step():
+            self._dequeue(rows)
+            self._count(recorded=len(rows))
+            # A retry must not put an older value over a newer one.
+            latest = {(row.twin, row.name): row.id for row in rows if row.kind == Kind.PROPERTY}
+            for (twin, name), row_id in latest.items():
+                older = "kind = 'property' AND twin = ? AND name = ? AND id < ?"
+                self._count(discarded=self._unreject(older, twin, name, row_id)[0])
+
+    def reject(self, rows: Sequence[Row], error: LedgerError) -> None:
+        """Sets rows aside, and forgets the pending transaction if there is one."""
+        with self._step() as execute:
+            reason = str(error.code), printable(error.detail, _DETAIL_LENGTH_MAX)
+            copy = f"INSERT INTO rejected SELECT *, ?, ? FROM queue WHERE id {_AMONG}"
+            execute(copy, (*reason, _ids(rows)))
+            self._count(rejected=len(rows), rejected_bytes=self._dequeue(rows))
+            is_full = "SELECT rejected > ? OR rejected_bytes > ? FROM state"
+            oldest = "id IN (SELECT id FROM rejected ORDER BY id LIMIT ?)"
+            while execute(is_full, (REJECTED_MAX, REJECTED_BYTES_MAX)).fetchone()[0]:
+                self._count(discarded=self._unreject(oldest, 1 + REJECTED_MAX // 1000)[0])
+
+    def _dequeue(self, rows: Sequence[Row]) -> int:
+        size = sum(row.size for row in rows)
+        self._database.execute("DELETE FROM pending")
+        self._database.execute(f"DELETE FROM queue WHERE id {_AMONG}", (_ids(rows),))
+        self._count(waiting=-len(rows), waiting_bytes=-size)
+        return size
+
+    def _unreject(self, condition: str, *values: object) -> tuple[int, int]:
+        """Deletes rejected rows, and returns their number and size."""
+        totals = f"SELECT count(*), coalesce(sum(size), 0) FROM rejected WHERE {condition}"
+        count, size = self._database.execute(totals, values).fetchone()
+        self._database.execute(f"DELETE FROM rejected WHERE {condition}", values)
+        self._count(rejected=-count, rejected_bytes=-size)
+        return count, size
+
+    def requeue(self) -> bool:
+        """Queues rejected rows at their old positions if that was requested; returns whether."""
+        with _typed_errors(self._path):
+            if self._database.execute("SELECT retry FROM state").fetchone() == (0,):
+                return False
+        with self._step() as execute:
+            chosen = (
+                f"code != 'READING_UNCERTAIN' OR (SELECT retry FROM state) & {_RETRY_UNCERTAIN}"
+            )
+            columns = f"{_ROW}, size"
+            execute(f"INSERT INTO queue ({columns}) SELECT {columns} FROM rejected WHERE {chosen}")
+            count, size = self._unreject(chosen)
+            self._count(waiting=count, waiting_bytes=size)
+            execute("UPDATE state SET retry = 0")
+        return True
+
+    def note(self, problems: Sequence[Problem]) -> None:
+        """Stores the open problems, for `read_status`."""
+        with self._step() as execute:
+            execute("UPDATE state SET problems = ?", (json.dumps([*map(asdict, problems)]),))
+
+
+@contextmanager
+def _visiting(path: Path) -> Iterator[sqlite3.Connection]:
+    """Opens the file of an outbox that may be running in another process."""
+    with _typed_errors(path):
+        if not path.is_file():
+            raise LedgerError(Code.OUTBOX_INVALID, f"there is no file {path}")
+        with closing(_connect(path)) as database:
+            _require_outbox(database, path)
+            yield database
+
+
+def read_status(path: Path | str) -> Status:
+    """Returns the status of an outbox, running or not. Its problems may be a second old.
+
+    Raises:
+        LedgerError: OUTBOX_INVALID or OUTBOX_UNWRITABLE.
+    """
+    with _visiting(Path(path)) as database:
+        return _status(database)
+
+
+def read_rejections(path: Path | str, count_max: int = 1000) -> list[Rejection]:
+    """Returns what an outbox has set aside, the latest first. Raises as `read_status` does."""
+    query = """SELECT kind, twin, name, count(*), time_us, value, code, detail, max(id)
+        FROM rejected GROUP BY kind, twin, name, code ORDER BY max(id) DESC LIMIT ?"""
+    with _visiting(Path(path)) as database:
+        groups = database.execute(query, (count_max,)).fetchall()
+    return [
+        Rejection(Kind(kind), twin, name, count, at, decode(raw), LedgerError(_code(code), detail))
+        for kind, twin, name, count, at, raw, code, detail, _ in groups
+    ]
+
+
+def request_retry(path: Path | str, *, uncertain: bool = False) -> int:
+    """Has an outbox send its rejected readings again, when it runs; returns how many there are.
+
+    Those with READING_UNCERTAIN may be on the ledger already, so they need `uncertain`.
+    Raises as `read_status` does.
+    """
+    with _visiting(Path(path)) as database:
+        query = "SELECT count(*) FROM rejected WHERE ? OR code != 'READING_UNCERTAIN'"
+        (count,) = database.execute(query, (uncertain,)).fetchone()
+        request = _RETRY_UNCERTAIN if uncertain else _RETRY_REJECTED
+        database.execute("UPDATE state SET retry = retry | ?", (request,))
+        return int(count)
