@@ -21,6 +21,7 @@ from twinledger.client.operated_node import OperatedNode as OperatedNode
 from twinledger.client.operated_node import ShutOut as ShutOut
 from twinledger.client.operations import Change as Change
 from twinledger.client.operations import Operation as Operation
+from twinledger.client.predictions import InputSamples as InputSamples
 from twinledger.client.proofs import Proof as Proof
 from twinledger.client.proofs import Question as Question
 from twinledger.client.proofs import TrustedHead as TrustedHead
@@ -89,6 +90,8 @@ from twinledger.ledger.receipt import Firing as Firing
 from twinledger.ledger.receipt import Outcome as Outcome
 from twinledger.ledger.receipt import Receipt as Receipt
 from twinledger.ledger.roles import Role as Role
+from twinledger.predictions.form import ModelHash as ModelHash
+from twinledger.predictions.form import PredictionInput as PredictionInput
 from twinledger.queries.trace import Direction as Direction
 from twinledger.rule_text import Checked as Checked
 from twinledger.rule_text import InvalidRule as InvalidRule

@@ -15,6 +15,7 @@ from twinledger.client.identities import Identities
 from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
+from twinledger.client.predictions import Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.past import Moment, Past
@@ -56,6 +57,7 @@ class Ledger:
         content: Writes, reads, shares and erases private properties and files.
         models: Registers and reads the models of twins.
         rules: Adds, accepts and reads the rules that act by themselves.
+        predictions: Records forecasts and anomaly scores.
         identities: Admits, revokes and lists identities.
         access: Changes, reads and explains the policies of twins.
     """
@@ -71,6 +73,7 @@ class Ledger:
         self.content: Contents = Contents(session, sender, reads, self._opener)
         self.models: Models = Models(sender, reads)
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
+        self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 

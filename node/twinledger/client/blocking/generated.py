@@ -29,6 +29,7 @@ from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.models import AddedModels, Document, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
+from twinledger.client.predictions import InputSamples, Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -58,6 +59,7 @@ from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
+from twinledger.predictions.form import ModelHash, PredictionInput
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.rule_text import Checked
 from twinledger.twins.access_rules import Effect, Permission
@@ -1015,6 +1017,89 @@ class SyncRuleRegistry:
         return self._async.full_name(name)
 
 
+class SyncPredictions:
+    """`Predictions`, blocking."""
+
+    def __init__(self, wrapped: Predictions, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def read(
+        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+    ) -> InputSamples:
+        """Returns the numbers among `twins.samples`, ordered by time, and all of one height.
+
+        See `Predictions.read`.
+        """
+        return self._thread.run(self._async.read(twin_id, series, start, end))
+
+    def forecast(
+        self,
+        predictor: str,
+        twin_id: str,
+        series: str,
+        points: Pairs,
+        *,
+        model: ModelHash,
+        inputs: Iterable[PredictionInput],
+        assumptions: str = "",
+        tolerance_seconds: FiniteSeconds = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Records the values that a twin's series is expected to have.
+
+        See `Predictions.forecast`.
+        """
+        return self._thread.run(
+            self._async.forecast(
+                predictor,
+                twin_id,
+                series,
+                points,
+                model=model,
+                inputs=inputs,
+                assumptions=assumptions,
+                tolerance_seconds=tolerance_seconds,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def anomaly(
+        self,
+        predictor: str,
+        twin_id: str,
+        series: str,
+        scores: Pairs,
+        *,
+        model: ModelHash,
+        inputs: Iterable[PredictionInput],
+        threshold: float,
+        events: str,
+        horizon_seconds: FiniteSeconds,
+        assumptions: str = "",
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Records how unusual a series' readings were; the arguments are those of `forecast`.
+
+        See `Predictions.anomaly`.
+        """
+        return self._thread.run(
+            self._async.anomaly(
+                predictor,
+                twin_id,
+                series,
+                scores,
+                model=model,
+                inputs=inputs,
+                threshold=threshold,
+                events=events,
+                horizon_seconds=horizon_seconds,
+                assumptions=assumptions,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+
 class SyncIdentities:
     """`Identities`, blocking."""
 
@@ -1355,6 +1440,7 @@ class SyncLedger:
         self.content: SyncContents = SyncContents(wrapped.content, thread)
         self.models: SyncModels = SyncModels(wrapped.models, thread)
         self.rules: SyncRuleRegistry = SyncRuleRegistry(wrapped.rules, thread)
+        self.predictions: SyncPredictions = SyncPredictions(wrapped.predictions, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 

@@ -13,6 +13,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PAGE_SIZE, batch_values, stated_microseconds
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.range_totals import Totals
@@ -29,9 +30,18 @@ class _MismatchError(LedgerError):
 
 
 async def read_samples(
-    session: Session, reads: Reads, twin_id: str, series: str, start: Time | None, end: Time | None
+    session: Session,
+    reads: Reads,
+    twin_id: str,
+    series: str,
+    start: Time | None,
+    end: Time | None,
+    last_version: int = INT_MAX,
 ) -> Samples:
-    """Returns the samples from one time until before another, in the order of recording."""
+    """Returns the samples from one time until before another, in the order of recording.
+
+    Those that came after the twin's `last_version` are checked, but left out.
+    """
     from_us = 0 if start is None else stated_microseconds(start)
     to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
     if to_us < from_us:
@@ -45,7 +55,7 @@ async def read_samples(
                 first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     hours = await _filled_hours(reads, twin_id, series, numbers) if numbers else {}
-    samples = await _samples_of_hours(session, twin_id, series, hours)
+    samples = await _samples_of_hours(session, twin_id, series, hours, last_version)
     is_wanted = [from_us <= each < to_us for each in samples.times_us]
     samples.times_us = [*compress(samples.times_us, is_wanted)]
     samples.values = [*compress(samples.values, is_wanted)]
@@ -75,12 +85,12 @@ async def _filled_hours(
 
 
 async def _samples_of_hours(
-    session: Session, twin_id: str, series: str, hours: Mapping[int, Totals]
+    session: Session, twin_id: str, series: str, hours: Mapping[int, Totals], last_version: int
 ) -> Samples:
     """Returns all samples of some hours; ANSWER_UNPROVEN if no node's match the totals."""
     tries = len(session.nodes.addresses)
     while True:
-        reading = _Reading(session, twin_id, series, hours)
+        reading = _Reading(session, twin_id, series, hours, last_version)
         try:
             return await reading.run()
         except _MismatchError:
@@ -96,12 +106,18 @@ class _Reading:
     """One attempt to read the hours."""
 
     def __init__(
-        self, session: Session, twin_id: str, series: str, hours: Mapping[int, Totals]
+        self,
+        session: Session,
+        twin_id: str,
+        series: str,
+        hours: Mapping[int, Totals],
+        last_version: int,
     ) -> None:
         self._session = session
         self._twin_id = twin_id
         self._series = series
         self._hours = hours
+        self._last_version = last_version
         self._missing = {hour_us: totals.count for hour_us, totals in hours.items()}
         self._digests = dict.fromkeys(hours, ZERO_HASH)
         self._samples = Samples()
@@ -160,8 +176,9 @@ class _Reading:
             self._digests[hour_us] = chain_samples(self._digests[hour_us], times_us, values)
         except (LedgerError, ValueError, OverflowError) as error:  # no block holds such a batch
             raise self._mismatch(hour_us) from error
-        self._samples.times_us += times_us
-        self._samples.values += values
+        if version <= self._last_version:
+            self._samples.times_us += times_us
+            self._samples.values += values
 
     def _mismatch(self, hour_us: int) -> LedgerError:
         nodes = ", ".join(sorted(node.address for node in self.sources))

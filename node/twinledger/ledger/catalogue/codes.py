@@ -313,6 +313,8 @@ class Code(StrEnum):
     # Mirrors: questions.
     BAD_FILTER = "BAD_FILTER"
     BAD_CURSOR = "BAD_CURSOR"
+    BAD_PREDICTION = "BAD_PREDICTION"
+    NO_PREDICTION = "NO_PREDICTION"
 
     # Mirrors: proofs and the live stream.
     PROOF_DIFFERS = "PROOF_DIFFERS"

@@ -126,6 +126,16 @@ MIRROR: dict[Code, Entry] = {
         "Pass on the previous page's cursor unchanged, with the same question, or begin again.",
         INVALID,
     ),
+    Code.BAD_PREDICTION: Entry(
+        "The prediction is not well-formed",
+        "Correct what the message names; docs/predictions.md describes the form.",
+        INVALID,
+    ),
+    Code.NO_PREDICTION: Entry(
+        "The twin holds no prediction that you may read",
+        "Name the predictor and not its target, or ask the predictor's owner for access.",
+        MISSING,
+    ),
     # Proofs and the live stream.
     Code.PROOF_DIFFERS: Entry(
         "The mirror's tables contradict the ledger's proof",

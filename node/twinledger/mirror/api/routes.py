@@ -12,6 +12,7 @@ from twinledger.mirror.api import (
     contents,
     events,
     graphs,
+    predictions,
     rules,
     series,
     submitting,
@@ -22,7 +23,10 @@ from twinledger.mirror.api.page import page
 
 router: Final = APIRouter(prefix="/api/v1", generate_unique_id_function=lambda route: route.name)
 
-for _part in (twins, contents, series, graphs, chain, submitting, events, rules, consortium):
+for _part in (
+    *(twins, contents, series, graphs, chain, submitting, events),
+    *(rules, predictions, consortium),
+):
     router.include_router(_part.router)
 
 

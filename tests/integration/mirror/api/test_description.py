@@ -11,7 +11,7 @@ import pytest
 
 from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
 from tests.unit.execution.ruling import adopted
-from twinledger.client import Timestamp
+from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.mirror.api import routes
@@ -46,6 +46,16 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         *restricted("pump-7", rig.admit("d-guest"), "reported/flow"),
     )
     rig.wait_for(rig.ledger.content.set("pump-7", {"price": b"dear"}).height)
+    given = rig.ledger.predictions.read("pump-7", "flow").input
+    forecast = rig.ledger.predictions.forecast(
+        "pump-7.flow",
+        "pump-7",
+        "flow",
+        [(DAY_US + 1, 2.0)],
+        model=ModelHash.of("guess", b""),
+        inputs=[given],
+    )
+    rig.wait_for(forecast.height)
     block, twin = f"/blocks/{written.height}", "/twins/pump-7"
     return {
         "get_status": ["/status"],
@@ -75,6 +85,8 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "list_firings": ["/firings?twin=pump-7"],
         "check_rule": ["/rules/check"],
         "try_rule": ["/rules/try?since=2025-01-01"],
+        "list_predictors": [f"{twin}/predictors"],
+        "get_score": [f"{twin}.flow/score"],
         "list_models": ["/models"],
         "get_model": ["/models/dtmi:utility:Valve;1?proof=true"],
     }

@@ -1,0 +1,85 @@
+"""The answers about predictions. Times are microseconds since 1970."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from twinledger.predictions.form import ModelHash, PredictionInput, PredictionTarget
+from twinledger.predictions.scoring import AnomalyScore, ForecastScore
+
+
+class InputCheck(StrEnum):
+    """Whether the ledger had the samples that a prediction names as its input."""
+
+    MATCHES = "matches"
+    DIFFERS = "differs"
+    UNCHECKED = "unchecked"
+    """It names none, or they are hidden from the reader, pruned or too many."""
+
+
+@dataclass(frozen=True, slots=True)
+class ListedPrediction:
+    """One prediction, without its points.
+
+    Attributes:
+        version: The predictor's version that holds it.
+        height: Its block.
+        authors: Its signers.
+        model: The model that it names.
+        inputs: The samples that it names.
+        input_check: Whether the ledger had them.
+        assumptions: The conditions on which it holds.
+        threshold: The least anomaly score that is an alarm; None for a forecast.
+        forecast: The score of this forecast alone; None for anomaly scores.
+    """
+
+    version: int
+    height: int
+    authors: tuple[str, ...]
+    model: ModelHash
+    inputs: tuple[PredictionInput, ...]
+    input_check: InputCheck
+    assumptions: str
+    threshold: float | None
+    forecast: ForecastScore | None
+
+
+@dataclass(frozen=True, slots=True)
+class Scorecard:
+    """A predictor's predictions about the target of its newest one, and their score together.
+
+    Attributes:
+        predictor: The twin that holds them.
+        owner: Its member.
+        target: Their subject.
+        readable: Whether the reader may read the target's series. If not, nothing is compared.
+        unit: The unit of the series in the target's model; empty if there is none.
+        predictions: The newest first.
+        skipped: The values in between that are no predictions, or have another target or window.
+        complete: Whether no older prediction was left out, and no block is missing.
+        forecast: The score of forecasts; None for anomaly scores.
+        anomaly: The record of anomaly scores; None for forecasts.
+        points: Pairs of a time and the newest prediction's value for it, ordered by time.
+    """
+
+    predictor: str
+    owner: str
+    target: PredictionTarget
+    readable: bool
+    unit: str
+    predictions: tuple[ListedPrediction, ...]
+    skipped: int
+    complete: bool
+    forecast: ForecastScore | None
+    anomaly: AnomalyScore | None
+    points: tuple[tuple[int, float], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Predictors:
+    """The twins that predict a twin.
+
+    Attributes:
+        predictors: The first 100 ids, those of the target's own member first.
+    """
+
+    predictors: tuple[str, ...]

@@ -1,0 +1,243 @@
+"""The predictors of a twin, and how a predictor's predictions compare with what happened.
+
+A series that is hidden from the reader is answered like one without samples.
+"""
+
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from sqlalchemy import Select, false, func, select
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.predictions.answers import (
+    InputCheck,
+    ListedPrediction,
+    Predictors,
+    Scorecard,
+)
+from twinledger.mirror.reading import past_values
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.view import View
+from twinledger.predictions import form, scoring
+from twinledger.predictions.form import (
+    Prediction,
+    PredictionInput,
+    PredictionKind,
+)
+from twinledger.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
+
+PREDICTORS_MAX: Final = 100
+PREDICTIONS_MAX: Final = 500
+POINTS_MAX: Final = 50_000
+"""Older predictions are left out once the newer ones have so many points."""
+SAMPLES_MAX: Final = 200_000
+"""The most samples that one question reads as outcomes; it reads as many to check inputs."""
+INPUTS_MAX: Final = 1_000
+EVENTS_MAX: Final = 200
+
+_KEY: Final = f"reported/{form.PROPERTY}"
+_CHANGES: Final = schema.changes.c
+_SAMPLES: Final = schema.samples.c
+_ORDER: Final = (_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.position)
+
+
+@dataclass(frozen=True, slots=True)
+class _Stored:
+    version: int
+    height: int
+    authors: tuple[str, ...]
+    prediction: Prediction
+
+
+def predictors(view: View, twin_id: str) -> Predictors:
+    """Returns the twins that predict a twin now, and whose predictions the reader may read."""
+    owner, link, twin = view.twin(twin_id).owner, schema.relationships.c, schema.twins.c
+    query = select(link.source_id).where(
+        link.target_id == twin_id,
+        link.name == form.RELATIONSHIP,
+        twin.twin_id == link.source_id,
+        rights.reads(view, link.source_id, f"relationship/{form.RELATIONSHIP}/{twin_id}"),
+        rights.reads(view, link.source_id, _KEY),
+    )
+    # Anybody may relate to a twin, so strangers must not be able to crowd its owner out.
+    query = query.order_by(twin.owner != owner, link.source_id).limit(PREDICTORS_MAX)
+    ids = tuple(source_id for (source_id,) in view.rows(query))
+    for each in ids:
+        rights.confirm(view, each, [_KEY])
+    return Predictors(ids)
+
+
+def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorecard:
+    """Returns how a predictor's newest `limit` predictions compare with what happened.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, NO_PREDICTION; ANSWER_TOO_LARGE if they span too many samples.
+    """
+    check_limit(limit, PREDICTIONS_MAX)
+    twin = view.twin(predictor)
+    stored, skipped, complete = _newest(view, twin.twin_id, limit)
+    target, checker = stored[0].prediction.target, _InputChecker(view)
+    is_forecast = target.kind is PredictionKind.FORECAST
+    compared = _compared(view, stored) if is_forecast else {}
+    listed = [
+        ListedPrediction(
+            each.version,
+            each.height,
+            each.authors,
+            each.prediction.model,
+            each.prediction.inputs,
+            checker.check(each),
+            each.prediction.assumptions,
+            each.prediction.threshold,
+            scoring.score_forecasts(compared[each.version]) if is_forecast else None,
+        )
+        for each in stored
+    ]
+    points: dict[int, float] = {}
+    for each in reversed(stored):
+        points.update(zip(each.prediction.times_us, each.prediction.values, strict=True))
+    readable = all(
+        _reads(view, target.twin_id, series) for series in (target.series, target.events) if series
+    )
+    model = view.twin(target.twin_id).model if readable else ""
+    every = [point for each in compared.values() for point in each]
+    return Scorecard(
+        predictor,
+        twin.owner,
+        target,
+        readable,
+        Models(view).words(model, SERIES_PREFIX + target.series)[0],
+        tuple(listed),
+        skipped,
+        complete and view.history_from <= 1,
+        scoring.score_forecasts(every) if is_forecast else None,
+        None if is_forecast else _anomalies(view, stored, readable=readable),
+        tuple(sorted(points.items())),
+    )
+
+
+def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], int, bool]:
+    """Returns the newest predictions, the number of other values, and whether that is all."""
+    query = select(*past_values.CHANGE_COLUMNS, _CHANGES.height, _CHANGES.authors)
+    query = query.where(_CHANGES.twin_id == predictor, _CHANGES.key == _KEY)
+    query = query.where(_CHANGES.height <= view.height, ~_CHANGES.removed)
+    query = query.order_by(_CHANGES.version.desc()).limit(limit + 1)
+    rows = view.rows(query) if view.visibility.reads(predictor, _KEY) else ()
+    stored, examined, points, fault = list[_Stored](), 0, 0, ""
+    for row in rows[:limit]:
+        value = past_values.changed_value(view, predictor, row)
+        if value is past_values.UNKNOWN or points >= POINTS_MAX:
+            break
+        examined += 1
+        try:
+            prediction = Prediction.from_value(value)
+        except LedgerError as error:
+            fault = fault or f"; version {row.version}: {error.summary}"
+            continue
+        if not stored or prediction.target == stored[0].prediction.target:
+            stored.append(_Stored(row.version, row.height, tuple(row.authors.split()), prediction))
+            points += len(prediction.values)
+    if not stored:
+        raise LedgerError(Code.NO_PREDICTION, predictor + fault)
+    return stored, examined - len(stored), examined == len(rows)
+
+
+def _compared(view: View, forecasts: list[_Stored]) -> dict[int, list[ComparedPoint]]:
+    """Returns each forecast's points beside their outcomes, by its version."""
+    target = forecasts[0].prediction.target
+    numbers = _numbers(view, target.twin_id, target.series)
+    first_us, last_us = _span_us(forecasts)
+    period = _SAMPLES.time_us.between(first_us - target.window_us, last_us + target.window_us)
+    readings = _all(view, numbers.where(period), SAMPLES_MAX)
+    compared, newest = {}, None
+    for each in forecasts:  # an older one knew no later reading, so one pass over the series does
+        if newest is not None:
+            numbers = _numbers(view, target.twin_id, target.series)
+            numbers = numbers.where(_SAMPLES.time_us <= newest.time_us)
+        if newest is not None or not compared:
+            newest = _latest(view, numbers.where(_SAMPLES.height <= each.height))
+        compared[each.version] = [*scoring.compare(each.prediction, newest, readings)]
+    return compared
+
+
+def _anomalies(view: View, stored: list[_Stored], *, readable: bool) -> AnomalyScore:
+    target = stored[0].prediction.target
+    first_us, last_us = _span_us(stored)
+    period = _SAMPLES.time_us.between(first_us, last_us + target.window_us)
+    events, latest = [], None
+    if readable:
+        events = _all(view, _samples(view, target.twin_id, target.events).where(period), EVENTS_MAX)
+        latest = _latest(view, _numbers(view, target.twin_id, target.series))
+    predictions = [(each.height, each.prediction) for each in stored]
+    until_us = -1 if latest is None else latest.time_us
+    return scoring.score_anomalies(predictions, events, target.window_us, until_us)
+
+
+def _span_us(stored: list[_Stored]) -> tuple[int, int]:
+    times = [each.prediction.times_us for each in stored]
+    return min(each[0] for each in times), max(each[-1] for each in times)
+
+
+class _InputChecker:
+    """Checks inputs until one question has read enough."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self._inputs_left = INPUTS_MAX
+        self._samples_left = SAMPLES_MAX
+
+    def check(self, stored: _Stored) -> InputCheck:
+        """Returns the worst result among a prediction's inputs."""
+        results = {self._check(each, stored.height) for each in stored.prediction.inputs}
+        if InputCheck.DIFFERS in results:
+            return InputCheck.DIFFERS
+        return InputCheck.MATCHES if results == {InputCheck.MATCHES} else InputCheck.UNCHECKED
+
+    def _check(self, named: PredictionInput, height: int) -> InputCheck:
+        if named.height >= height:
+            return InputCheck.DIFFERS
+        self._inputs_left -= 1
+        is_affordable = self._inputs_left >= 0 and named.count < self._samples_left
+        if not (is_affordable and _reads(self._view, named.twin_id, named.series)):
+            return InputCheck.UNCHECKED
+        query = _numbers(replace(self._view, height=named.height), named.twin_id, named.series)
+        query = query.where(_SAMPLES.time_us >= named.from_us, _SAMPLES.time_us < named.to_us)
+        rows = self._view.rows(query.order_by(*_ORDER).limit(named.count + 1))
+        self._samples_left -= len(rows)
+        if (len(rows), form.digest_of(row[:2] for row in rows)) == (named.count, named.sha256):
+            return InputCheck.MATCHES
+        return InputCheck.DIFFERS if self._view.history_from <= 1 else InputCheck.UNCHECKED
+
+
+def _reads(view: View, twin_id: str, series: str) -> bool:
+    twin = TwinId(twin_id)
+    return view.visibility.knows(twin) and view.visibility.reads_series(twin, series)
+
+
+def _samples(view: View, twin_id: str, series: str) -> Select[Any]:
+    """Returns the query for a series' samples, which finds none if they are hidden."""
+    query = select(_SAMPLES.time_us, func.coalesce(_SAMPLES.number, 0.0), _SAMPLES.height)
+    query = query.where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == series)
+    return query.where(_SAMPLES.height <= view.height if _reads(view, twin_id, series) else false())
+
+
+def _numbers(view: View, twin_id: str, series: str) -> Select[Any]:
+    return _samples(view, twin_id, series).where(_SAMPLES.number.is_not(None))
+
+
+def _latest(view: View, query: Select[Any]) -> Recorded | None:
+    row = view.row(query.order_by(*(column.desc() for column in _ORDER)).limit(1))
+    return None if row is None else Recorded(*row)
+
+
+def _all(view: View, query: Select[Any], most: int) -> list[Recorded]:
+    rows = view.rows(query.order_by(*_ORDER).limit(most + 1))
+    if len(rows) > most:
+        detail = f"the predictions span more than {most:,} outcomes; score fewer with a limit"
+        raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
+    return [Recorded(*row) for row in rows]
