@@ -131,7 +131,7 @@ class Prediction:
     def to_value(self) -> dict[str, Any]:
         """Returns the value of the property."""
         target = self.target
-        value = {
+        value: dict[str, Any] = {
             "kind": target.kind.value,
             "twin": target.twin_id,
             "series": target.series,

@@ -154,7 +154,8 @@ def _compared(view: View, forecasts: list[_Stored]) -> dict[int, list[ComparedPo
     first_us, last_us = _span_us(forecasts)
     period = _SAMPLES.time_us.between(first_us - target.window_us, last_us + target.window_us)
     readings = _all(view, numbers.where(period), SAMPLES_MAX)
-    compared, newest = {}, None
+    compared: dict[int, list[ComparedPoint]] = {}
+    newest = None
     for each in forecasts:  # an older one knew no later reading, so one pass over the series does
         if newest is not None:
             numbers = _numbers(view, target.twin_id, target.series)
