@@ -1,0 +1,200 @@
+"""A clinic monitors two patients. One ends the insurer's access, and then has everything erased."""
+
+import secrets
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from twinledger.client import Code, Ledger, Permission
+from twinledger.demos.patient.recording import WINDOW_SECONDS, Window, load_windows
+from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
+
+MEMBERS: Final = ("clinic", "insurer", "maker")
+DOCTOR: Final = "clinic/doctor"
+MONITOR: Final = "clinic/monitor"
+ASSESSOR: Final = "insurer/assessor"
+SALES: Final = "insurer/sales"
+INSURED: Final = f"identity:{ASSESSOR}"
+PULSE: Final = "reported/pulse"
+_REFUSALS: Final = {
+    Code.NOT_A_READER,
+    Code.CONTENT_ERASED,
+    Code.CONTENT_NOT_FOUND,
+    Code.TWIN_NOT_FOUND,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Patient:
+    """A person, a twin whose id says nothing about them, and their part of the recording."""
+
+    name: str
+    twin: str
+    windows: Sequence[Window]
+
+
+async def play(stage: Stage) -> Ending:
+    """Plays the story."""
+    windows = load_windows()[: 6 if stage.short else None]
+    half = len(windows) // 2
+    ada = Patient("Ada Example", f"patient-{secrets.token_hex(4)}", windows[:half])
+    ben = Patient("Ben Sample", f"patient-{secrets.token_hex(4)}", windows[half:])
+    await stage.admit(
+        {DOCTOR: "operator", MONITOR: "device", ASSESSOR: "operator", SALES: "operator"}
+    )
+    doctor, monitor = await stage.connect(DOCTOR), await stage.connect(MONITOR)
+    clinic = await stage.connect("clinic/admin")
+
+    with stage.step("Two patients are admitted, and consent to a year of sharing with the insurer"):
+        await clinic.models.add(Path(__file__).with_name("models.json"))
+        for patient in (ada, ben):
+            await clinic.twins.create(
+                patient.twin,
+                model="dtmi:clinic:Patient;1",
+                set={"fullName": patient.name},
+                readers=[],
+            )
+            await _consent(clinic, patient, until=datetime.now(UTC) + timedelta(days=365))
+        stage.say(f"The ledger knows them as {ada.twin} and {ben.twin}. Only the clinic has names.")
+
+    with stage.step("The monitor reports each pulse to the clinic and the insurer's assessor"):
+        shared = ada.windows[: 2 * len(ada.windows) // 3]
+        await _report(monitor, ada, shared, readers=["member:clinic", INSURED])
+        await _report(monitor, ben, ben.windows, readers=["member:clinic", INSURED])
+        await doctor.linearize()
+        await doctor.content.attach(ben.twin, ben.windows[-1].picture(), name="pulse-wave.png")
+        figures = [
+            Figure(
+                "pulses that the assessor reads", await _read(stage, ASSESSOR, ada), len(shared)
+            ),
+            Figure("  the insurer's sales staff", await _read(stage, SALES, ada), 0),
+            Figure("  the admin of the monitor's maker", await _read(stage, "maker/admin", ada), 0),
+            Figure(
+                "values on the insurer's disk",
+                _keys(stage, "insurer"),
+                len(shared) + len(ben.windows),
+            ),
+            Figure("  on the maker's", _keys(stage, "maker"), 0),
+        ]
+
+    with stage.step(f"{ada.name} ends her consent today; the treatment goes on"):
+        figures += await _end_consent(stage, clinic, monitor, ada, ada.windows[len(shared) :])
+        figures.append(
+            Figure(
+                "  values on the insurer's disk",
+                _keys(stage, "insurer"),
+                len(ben.windows),
+                "the other patient's",
+            )
+        )
+
+    with stage.step("She is discharged, and asks for everything to be erased"):
+        figures += await _erase(stage, doctor, ada)
+        figures.append(
+            Figure(
+                "pulses of the other patient",
+                await _read(stage, DOCTOR, ben),
+                len(ben.windows),
+                "untouched",
+            )
+        )
+    return Ending(figures, view=f"/twins/{ben.twin}")
+
+
+async def _consent(clinic: Ledger, patient: Patient, until: datetime) -> None:
+    await clinic.access.grant(
+        patient.twin, INSURED, [Permission.READ], path=PULSE, expires_at=until
+    )
+
+
+async def _report(
+    monitor: Ledger, patient: Patient, windows: Sequence[Window], readers: Sequence[str]
+) -> None:
+    """Sends a pulse for each window, dated as if the last had just ended."""
+    await monitor.linearize()
+    now = datetime.now(UTC)
+    for to_come, window in zip(reversed(range(len(windows))), windows, strict=True):
+        observed_at = now - timedelta(seconds=to_come * WINDOW_SECONDS)
+        await monitor.content.set(
+            patient.twin, {"pulse": window.pulse}, readers=readers, observed_at=observed_at
+        )
+
+
+async def _end_consent(
+    stage: Stage, clinic: Ledger, monitor: Ledger, patient: Patient, later: Sequence[Window]
+) -> list[Figure]:
+    await _consent(clinic, patient, until=datetime.now(UTC))
+    expired = await _read(stage, ASSESSOR, patient)
+    stage.say("The insurer's node now refuses its assessor. But it still has the values.")
+    await clinic.content.unshare(patient.twin, "pulse", [INSURED])
+    await clinic.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
+    stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
+    await _report(monitor, patient, later, readers=["member:clinic"])
+    return [
+        Figure("after consent: the assessor reads", expired, 0),
+        Figure("  the insurer's admin", await _read(stage, "insurer/admin", patient), 0),
+        Figure("  the doctor", await _read(stage, DOCTOR, patient), len(patient.windows)),
+    ]
+
+
+async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]:
+    devnet = ("--devnet", stage.devnet.layout.path)
+    await stage.run("twin", "erase", patient.twin, "--all", "--yes", "--as", DOCTOR, *devnet)
+    await doctor.linearize()
+    statuses = await doctor.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
+    owed = sum(holder.owes_deletion for status in statuses for holder in status.holders)
+    await stage.run("twin", "prove", patient.twin, "--history", "--out", "history.proof", *devnet)
+    chain_id = stage.devnet.layout.chain_id.hex()
+    verdict = await stage.run("verify", "history.proof", "--chain-id", chain_id, check=False)
+    return [
+        Figure(
+            "after erasure: the clinic reads",
+            await _read(stage, "clinic/admin", patient),
+            0,
+        ),
+        Figure("deletions not confirmed by signature", owed, 0),
+        Figure("files on any node that hold her name", _files_with(stage, patient.name), 0),
+        Figure("  her twin's id", _files_with(stage, patient.twin), note="the id stays for ever"),
+        Figure("her history, checked offline", verdict.stdout.partition("\n")[0], "PROVEN"),
+    ]
+
+
+async def _read(stage: Stage, identity: str, patient: Patient) -> int:
+    """Returns how many pulses an identity can read that are the ones in the recording."""
+    clinic, reader = await stage.connect("clinic/admin"), await stage.connect(identity)
+    # Every member sees that there are versions, so the reader asks its node for each of them.
+    updates = [each async for each in clinic.twins.history(patient.twin)]
+    versions = [
+        each.opened.reference for each in updates if each.opened and each.opened.path == PULSE
+    ]
+    opened = await reader.content.open(versions)
+    for each in opened:
+        if each.error and each.error.code not in _REFUSALS:
+            raise each.error
+    return sum(
+        each.has_value and each.value == window.pulse
+        for each, window in zip(opened, patient.windows, strict=False)
+    )
+
+
+def _keys(stage: Stage, member: str) -> int:
+    """Returns the number of keys to private values in a member's folder, one for each version."""
+    layout = stage.devnet.layout
+    folder = layout.node_folder(layout.node(f"{member}-1")) / "content-keys"
+    return sum(1 for _ in folder.rglob("*.key"))
+
+
+def _files_with(stage: Stage, text: str) -> int:
+    """Returns the number of files in all nodes' folders in which a text stands."""
+    layout, count = stage.devnet.layout, 0
+    for node in layout.nodes:
+        for path in layout.node_folder(node).rglob("*"):
+            with suppress(IsADirectoryError, FileNotFoundError):  # the nodes are running
+                count += text.encode() in path.read_bytes()
+    return count
+
+
+STORY: Final = Story("Two patients, a clinic and an insurer", MEMBERS, play)
