@@ -22,6 +22,7 @@ from twinledger.ledger.content.header import read_chunks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
+from twinledger.proofs import traces
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
@@ -38,6 +39,7 @@ _FAILURES: Final = {
     Code.PROOF_WRONG_CHAIN: "This file does not come from the ledger whose chain id you gave.",
     Code.PROOF_TRUNCATED: "The companies once signed this, but later restarted the ledger from an"
     " earlier point, without it.",
+    Code.TRACE_INCOMPLETE: "The list is not complete: the file itself shows that one is missing.",
     Code.SAMPLES_DIFFER: "The proof is valid, but the file of samples does not agree with it.",
     Code.NO_HOURLY_TOTALS: "The proof is valid, but it cannot vouch for a file of samples.",
     Code.FILE_DIFFERS: "The proof is valid, but the file is not the one that it describes.",
@@ -45,12 +47,13 @@ _FAILURES: Final = {
 }
 _OF_VALID_PROOFS: Final = (
     Code.PROOF_TRUNCATED,
+    Code.TRACE_INCOMPLETE,
     Code.SAMPLES_DIFFER,
     Code.NO_HOURLY_TOTALS,
     Code.FILE_DIFFERS,
     Code.NO_FILE_PROVEN,
 )
-"""The failures after which the proof is still evidence: against a recovery, samples or a file."""
+"""The failures after which the proof is still evidence: against a recovery, a list or a file."""
 _FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 
@@ -167,9 +170,12 @@ def _name(file: BinaryIO) -> str:
 def _check(inputs: Inputs) -> Proven:
     raw, chain_id, recovery = inputs.proof.raw, inputs.chain_id, inputs.recovery
     trusted = None if inputs.head is None else trusted_head(inputs.head.raw)
-    if recovery is not None and chain_id is not None and trusted is None:
-        check_head_not_truncated(raw, recovery.raw, chain_id)
-    proven = verify_bundle(raw, chain_id, trusted)
+    if raw.startswith(traces.FIRST_LINE):
+        proven = traces.verify_trace(raw, chain_id, trusted)
+    else:
+        if recovery is not None and chain_id is not None and trusted is None:
+            check_head_not_truncated(raw, recovery.raw, chain_id)
+        proven = verify_bundle(raw, chain_id, trusted)
     if recovery is not None:
         epoch = verify_recovery(recovery.raw, proven.chain_id)
         check_not_truncated(proven.claim.header.height, proven.certificate, epoch)

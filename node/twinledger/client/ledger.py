@@ -22,6 +22,7 @@ from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.reading.whole_traces import prove_trace
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
@@ -225,6 +226,11 @@ class Ledger:
                 head; PROOF_INVALID if the proof answers another question. For `proofs.content`,
                 the errors of `Contents.get`.
         """
+        if question.kind == "trace":
+            return await prove_trace(
+                question,
+                lambda part: self.prove(part, trusted=trusted, timeout_seconds=timeout_seconds),
+            )
         message = question.to_message(trusted.size if trusted else 0)
 
         async def attempt(node: RemoteNode, seconds: float) -> Proof:

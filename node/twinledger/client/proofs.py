@@ -84,6 +84,16 @@ def twin(twin_id: str, *, at: int | None = None) -> Question:
 
 
 @checked
+def trace(twin_id: str, *, at: int | None = None) -> Question:
+    """Asks for a twin and every twin downstream of it, with proof that none is left out.
+
+    There may be up to 2,000. The proof discloses each whole, so the caller must be allowed to read
+    all of them. The timeout applies to each twin.
+    """
+    return Question("trace", {"twin_id": twin_id, "height": at})
+
+
+@checked
 def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     """Asks for one property or relationship, or its absence; the others stay hidden.
 

@@ -24,6 +24,7 @@ twinledger twin prove pump-7 --property flow --out flow.proof --devnet D
 twinledger twin prove pump-7 --file manual.pdf --out manual.proof --devnet D
 twinledger twin prove pump-7 --history --at 108 --out passport.proof --devnet D
 twinledger twin prove pump-7 --silent-between 100 108 --out quiet.proof --devnet D
+twinledger twin prove lot-7 --trace --out recall.proof --devnet D
 twinledger twin prove pump-9 --absent --out none.proof --devnet D
 """,
 )
@@ -40,6 +41,9 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
 @click.option("--absent", is_flag=True, help="Prove that there is no such twin.")
 @click.option("--history", is_flag=True, help="Include every update that it ever had.")
 @click.option(
+    "--trace", is_flag=True, help="Include every twin downstream, and prove that none is left out."
+)
+@click.option(
     "--silent-between",
     "silent",
     type=click.IntRange(min=0),
@@ -55,6 +59,7 @@ def prove(
     at: int | Timestamp | None,
     absent: bool,
     history: bool,
+    trace: bool,
     silent: tuple[int, int] | None,
     head: Path | None,
     out: Path,
@@ -67,7 +72,7 @@ def prove(
     proof is checked before it is written. Anyone can check the file again with `twinledger verify`,
     offline and without trusting the node that made it.
     """
-    if sum((absent, history, bool(silent), path is not None, file_name is not None)) > 1:
+    if sum((absent, history, trace, bool(silent), path is not None, file_name is not None)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
     if silent and at is not None:
         raise click.UsageError("--silent-between names its heights itself")
@@ -80,6 +85,8 @@ def prove(
         question = proofs.absent(twin_id, at=height)
     elif history:
         question = proofs.history(twin_id, at=height)
+    elif trace:
+        question = proofs.trace(twin_id, at=height)
     elif file_name is not None:
         question = proofs.content(twin_id, f"{FILE}/{file_name}", at=height)
     elif path is not None:

@@ -334,7 +334,7 @@ def trace(
     """Follows a twin's relationships and shows the twins reached, nearest first.
 
     Each is proven, and there are at most 1,000. For more, and for impact, paths, cycles and parts
-    lists, ask a mirror (docs/graphs.md).
+    lists, ask a mirror (docs/graphs.md). `twin prove --trace` proves that none is left out.
     """
     result = connection.run(
         lambda ledger: ledger.twins.trace(

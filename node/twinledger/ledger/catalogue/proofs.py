@@ -116,6 +116,11 @@ PROOFS: dict[Code, Entry] = {
         "Ask one of the file's readers for a proof made with `--file`.",
         INVALID,
     ),
+    Code.TRACE_INCOMPLETE: Entry(
+        "The trace leaves out a twin",
+        "Ask the sender for the whole file, as `--trace` writes it.",
+        INVALID,
+    ),
     Code.FILE_DIFFERS: Entry(
         "The file is not the one that the proof describes",
         "Do not rely on the file: it was altered, cut short, or is another version.",

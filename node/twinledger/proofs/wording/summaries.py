@@ -144,9 +144,29 @@ def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) 
 
 
 def _twin(_: claims.TwinClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    if "trace" in facts:
+        yield from _trace(header, facts)
+        return
     twin = facts["twin"]
     yield f"On {_when(header)} {_whole(twin)}."
     yield from _leaves(twin)
+
+
+def _trace(header: BlockHeader, facts: Facts) -> Iterator[str]:
+    start, *reached = facts["twins"]
+    yield (
+        f"On {_when(header)} the ledger's relationships led from {name(start['id'])} to exactly"
+        f" {plural(len(reached), 'other twin', 'other twins')}, directly or through others."
+        " None is left out."
+    )
+    by_model: dict[str, list[str]] = {}
+    for twin in reached:
+        by_model.setdefault(twin["model"], []).append(twin["id"])
+    for model, ids in by_model.items():
+        kind = f"the model {value(model)}" if model else "no model"
+        yield f"{plural(len(ids), 'has', 'have')} {kind}: {names(sorted(ids))}."
+    yield f"At that time {_standing(start)}."
+    yield from _leaves({**start, "relationships": ()})
 
 
 def _standing(twin: Facts) -> str:
