@@ -229,10 +229,10 @@ class Stage:
             raise LedgerError(Code.INTERNAL, f"{shlex.join([PROGRAM, *words])} failed: {output}")
         return result
 
-    def start(self, *arguments: object, log: str) -> Process:
+    def start(self, *arguments: object, log: str, keep: bool = False) -> Process:
         """Prints a `twinledger` command and leaves it running until the story ends.
 
-        Its output goes to the file `log` in `folder`.
+        Its output goes to the file `log` in `folder`. `keep` is for a node that the devnet stops.
         """
         words = self._announce(arguments)
         process = Process.of(start_detached([*_COMMAND, *words], self.folder / log, self.folder))
@@ -241,7 +241,8 @@ class Stage:
             process.send(signal.SIGTERM)
             process.end(time.monotonic() + STOP_SECONDS)
 
-        self.cleanup.callback(stop)
+        if not keep:
+            self.cleanup.callback(stop)
         return process
 
     def _announce(self, arguments: Sequence[object]) -> list[str]:

@@ -1,0 +1,215 @@
+"""A lot of air bag inflators is recalled, and the authority checks that no car was left out.
+
+Relationships point in the direction in which a defect spreads: a lot `contains` inflators, and an inflator is
+`fittedIn` a car. The proof of a whole twin shows all that start from it, so the trace of a lot can
+be proven complete. With the usual arrows, from a car to its parts, it could not.
+"""
+
+import json
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+from twinledger.client import Ledger, Operation, Permission, Rejected, Wait, proofs
+from twinledger.client import operations as op
+from twinledger.demos.parts.fleet import BAD_LOT, Car, Fleet, Repair, inflators_of, make_fleet
+from twinledger.demos.parts.joining import join
+from twinledger.demos.stage import Ending, Figure, Stage, Story
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.traces import decode_trace, encode_trace
+
+CAR: Final = "dtmi:maker:Car;1"
+INFLATOR: Final = "dtmi:maker:Inflator;1"
+LOT: Final = "dtmi:maker:Lot;1"
+NEWCOMER: Final = "newsupplier"
+NEW_LOT: Final = "lot-N"
+
+Twins: TypeAlias = Sequence[dict[str, Any]]
+"""The twins of a verified trace, the lot first."""
+
+
+async def play(stage: Stage) -> Ending:
+    """Plays the story."""
+    fleet = make_fleet(short=stage.short)
+    keys = await stage.admit(dict.fromkeys(("maker/line", "garage/desk"), "operator"))
+    maker, line = await stage.connect("maker/admin"), await stage.connect("maker/line")
+    supplier, garage = await stage.connect("supplier/admin"), await stage.connect("garage/desk")
+    await maker.models.add(Path(__file__).with_name("models.json"))
+
+    with stage.step(f"The supplier ships {len(fleet.lots)} lots of air bag inflators"):
+        await commit(supplier, (shipment(*lot, "supplier") for lot in fleet.lots.items()))
+    with stage.step(f"The maker builds {len(fleet.cars)} cars, with the lots mixed on the line"):
+        built_at = await commit(line, map(assembly, fleet.cars))
+    with stage.step("The garage, which is also the dealer, takes them over and sells them"):
+        both = [keys["maker/line"], keys["garage/desk"]]
+        await commit(garage, (garage.sign(*sale(car), authors=both) for car in fleet.cars))
+    with stage.step(f"Over the years it replaces {len(fleet.repairs)} inflators"):
+        await commit(garage, map(replacement, fleet.repairs))
+        stage.say(
+            "Most come from the shelf, and one out of a wreck. The factory's list is now wrong."
+        )
+    with stage.step("A second supplier joins, while the ledger keeps running"):
+        await join(stage, NEWCOMER, voter="garage")
+        newcomer = await stage.connect(f"{NEWCOMER}/admin")
+        new_inflators = inflators_of(NEW_LOT, len(fleet.lots[BAD_LOT]))
+        await commit(newcomer, [shipment(NEW_LOT, new_inflators, NEWCOMER)])
+
+    with stage.step(f"{BAD_LOT} is defective, and the supplier tries to make it smaller"):
+        shrinking = await shrink_lot(supplier, fleet.lots[BAD_LOT][-1])
+        stage.say(f"The ledger answers {shrinking}: the maker would have to sign too.")
+        recalled_at = await commit(supplier, [op.update_twin(BAD_LOT, set={"state": "recalled"})])
+    with stage.step("The maker writes one file, and the authority checks it offline"):
+        source = ("--at", recalled_at, "--devnet", stage.devnet.layout.path)
+        await stage.run("twin", "prove", BAD_LOT, "--trace", "--out", "recall.proof", *source)
+        trust = ("--chain-id", stage.devnet.layout.chain_id.hex(), "--json")
+        page = ("--html", "recall.html")
+        verdict = (await stage.run("verify", "recall.proof", *page, *trust)).json()
+        stage.say(verdict["summary"][0])
+        recalled = verdict["facts"]["twins"]
+    with stage.step("Had the maker dropped a car from the file, the check would say so"):
+        drop_twin(stage.folder / "recall.proof", min(cars_in(recalled)), "shortened.proof")
+        refusal = await stage.run("verify", "shortened.proof", *trust, check=False)
+        error = json.loads(refusal.stderr) if refusal.returncode else {"code": "accepted"}
+        stage.say(f"{error['code']}: {error.get('message', '')}")
+    with stage.step("The garage fits the second supplier's inflators into the recalled cars"):
+        repaired_at = await commit(garage, map(replacement, remedies(recalled, new_inflators)))
+
+    members = len((await maker.consortium()).consortium.members)
+    return Ending(
+        [
+            *recall_figures(fleet, recalled, await trace(maker, BAD_LOT, built_at)),
+            Figure("the supplier shrinks the lot", shrinking, "SIGN_OFF_MISSING"),
+            Figure("a file that lacks one car", error["code"], "TRACE_INCOMPLETE"),
+            Figure("members", members, len(STORY.members) + 1),
+            *await remedy_figures(fleet, maker, repaired_at),
+        ],
+        view=f"/graph?question=downstream&twin={BAD_LOT}&at={recalled_at}",
+    )
+
+
+STORY: Final = Story(
+    title="A recall that leaves no car out", members=("maker", "supplier", "garage"), play=play
+)
+
+
+# What the companies sign. Each list is one transaction: all of it happens, or none.
+
+
+def shipment(lot: str, inflators: Sequence[str], supplier: str) -> list[Operation]:
+    """Creates a lot and its inflators, which the maker and the garage may then fit."""
+    rights = [Permission.READ, Permission.WRITE, Permission.RELATE]
+    changes = [op.create_twin(lot, model=LOT, set={"quantity": len(inflators), "state": "shipped"})]
+    for each in inflators:
+        changes += [
+            op.create_twin(each, model=INFLATOR, set={"state": "in stock"}),
+            op.relate(lot, "contains", each),
+            op.put_rule(each, op.rule("member:maker", rights)),
+            op.put_rule(each, op.rule("member:garage", rights)),
+        ]
+    both = op.sign_off(2, [f"member:{supplier}", "member:maker"], [Permission.RELATE])
+    return [*changes, op.put_sign_off(lot, both)]
+
+
+def assembly(car: Car) -> list[Operation]:
+    """Creates a car with its inflator."""
+    values: dict[str, Any] = {"series": car.series, "year": car.year, "state": "built"}
+    return [op.create_twin(car.vin, model=CAR, set=values), *fitting(car.inflator, car.vin)]
+
+
+def fitting(inflator: str, vin: str) -> list[Operation]:
+    """Puts an inflator into a car. Its model allows one car at a time."""
+    return [op.relate(inflator, "fittedIn", vin), op.update_twin(inflator, set={"state": "fitted"})]
+
+
+def sale(car: Car) -> list[Operation]:
+    """Hands a car's twin to the garage. The buyer's name stays off the ledger."""
+    return [op.update_twin(car.vin, set={"state": "sold"}), op.transfer_twin(car.vin, "garage")]
+
+
+def replacement(repair: Repair) -> list[Operation]:
+    """Scraps a car's inflator and fits another."""
+    changes = [
+        op.unrelate(repair.old, "fittedIn", repair.vin),
+        op.update_twin(repair.old, set={"state": "scrapped"}),
+    ]
+    if repair.donor:
+        changes += [
+            op.unrelate(repair.new, "fittedIn", repair.donor),
+            op.update_twin(repair.donor, set={"state": "wrecked"}),
+        ]
+    return [*changes, *fitting(repair.new, repair.vin)]
+
+
+def remedies(recalled: Twins, new_inflators: Sequence[str]) -> list[Repair]:
+    """Returns a repair for each car that the authority's file names."""
+    fitted = [
+        (each["target"], twin["id"])
+        for twin in recalled
+        if twin["model"] == INFLATOR
+        for each in twin["relationships"]
+    ]
+    return [Repair(*pair, new) for pair, new in zip(fitted, new_inflators, strict=False)]
+
+
+async def commit(ledger: Ledger, transactions: Iterable[Any]) -> int:
+    """Sends independent transactions; returns the height at which all are certified."""
+    results = [each async for each in ledger.submit_many(transactions, wait=Wait.CERTIFIED)]
+    return max(each.receipt.height for each in results)
+
+
+# Two attempts to cheat.
+
+
+async def shrink_lot(supplier: Ledger, inflator: str) -> str:
+    """Tries to take an inflator out of the bad lot; returns the ledger's answer."""
+    try:
+        await supplier.twins.unrelate(BAD_LOT, "contains", inflator)
+    except Rejected as error:
+        return error.code.value
+    return "accepted"
+
+
+def drop_twin(file: Path, twin_id: str, copy: str) -> None:
+    """Writes a copy of a trace without one twin. Every signature in it is still valid."""
+    bundles = decode_trace(file.read_bytes())
+    kept = [each for each in bundles if getattr(Bundle.decode(each).claim, "id", "") != twin_id]
+    file.with_name(copy).write_bytes(encode_trace(kept))
+
+
+# The count, from verified proofs only.
+
+
+async def trace(ledger: Ledger, lot: str, height: int) -> Twins:
+    """Returns a lot and everything downstream of it after a block."""
+    twins: Twins = (await ledger.prove(proofs.trace(lot, at=height))).proven.claim.facts["twins"]
+    return twins
+
+
+def cars_in(twins: Twins) -> set[str]:
+    """Returns the VINs in a trace."""
+    return {twin["id"] for twin in twins if twin["model"] == CAR}
+
+
+def recall_figures(fleet: Fleet, recalled: Twins, as_built: Twins) -> list[Figure]:
+    """Compares the authority's file with the input, and with the factory's records."""
+    cars, listed = cars_in(recalled), cars_in(as_built)
+    truly, at_first = fleet.affected(), fleet.affected(repaired=False)
+    states = [twin["reported"]["state"] for twin in recalled if twin["model"] == INFLATOR]
+    tally = ", ".join(f"{states.count(each)} {each}" for each in sorted(set(states)))
+    return [
+        Figure("inflators in the file", len(states), len(fleet.lots[BAD_LOT]), tally),
+        Figure("cars recalled", len(cars), len(truly), f"of {len(fleet.cars)}"),
+        Figure("cars left out or wrong", len(cars ^ truly), 0),
+        Figure("missed by the factory's list", len(cars - listed), len(truly - at_first)),
+        Figure("needlessly on that list", len(listed - cars), len(at_first - truly)),
+    ]
+
+
+async def remedy_figures(fleet: Fleet, maker: Ledger, height: int) -> list[Figure]:
+    """Counts the cars of the new lot and of the bad one after the repairs."""
+    repaired = cars_in(await trace(maker, NEW_LOT, height))
+    remaining = cars_in(await trace(maker, BAD_LOT, height))
+    return [
+        Figure("cars repaired", len(repaired), len(fleet.affected()), f"with {NEW_LOT}"),
+        Figure("cars still affected", len(remaining), 0),
+    ]

@@ -1,0 +1,141 @@
+"""A trace file proves everything downstream of a twin, and nothing less passes for that."""
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from tests.unit.execution.chain import MAKER
+from tests.unit.ledger.refusals import refused
+from tests.unit.node.services.test_proving import Ledger
+from tests.unit.proofs.test_corruption import reference_verdict
+from twinledger.cli.verify import verify as verify_command
+from twinledger.client import operations as op
+from twinledger.client import proofs
+from twinledger.client.reading import whole_traces
+from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.errors import Code
+from twinledger.proofs.traces import (
+    FIRST_LINE,
+    TWINS_MAX,
+    decode_trace,
+    encode_trace,
+    verify_trace,
+)
+
+REACHED = ["lot", "a", "b", "car-1", "car-2"]
+BEFORE_SERVICE = 1
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ledger]:
+    made = Ledger(tmp_path_factory.mktemp("traces"))
+    made.commit(
+        *(op.create_twin(each, model="Car" * ("car" in each)) for each in [*REACHED, "plant"]),
+        op.relate("plant", "made", "lot"),
+        op.relate("lot", "contains", "a"),
+        op.relate("lot", "contains", "b"),
+        op.relate("a", "fittedIn", "car-1"),
+        op.relate("a", "from", "lot"),
+    )
+    made.commit(op.relate("b", "fittedIn", "car-2"))
+    yield made
+    made.stored.close()
+
+
+def answer(ledger: Ledger, question: proofs.Question) -> proofs.Proof:
+    raw = ledger.answer(MAKER, question.to_message(0)).bundle
+    return proofs.verified(raw, question, ledger.genesis.chain_id, None)
+
+
+def trace(ledger: Ledger, at: int | None = None) -> proofs.Proof:
+    async def prove(question: proofs.Question) -> proofs.Proof:
+        return answer(ledger, question)
+
+    return asyncio.run(whole_traces.prove_trace(proofs.trace("lot", at=at), prove))
+
+
+def test_a_trace_has_every_twin_downstream_once_also_on_a_cycle(ledger: Ledger):
+    proof = trace(ledger)
+    proven = verify_trace(proof.raw, ledger.genesis.chain_id)
+    assert proven.as_json() == proof.proven.as_json()
+    twins = proven.claim.facts["twins"]
+    assert {each["id"]: each["depth"] for each in twins} == dict(
+        zip(REACHED, [0, 1, 1, 2, 2], strict=True)
+    )
+    assert "led from lot to exactly 4 other twins" in proven.summary[0]
+    assert '2 have the model "Car": car-1 and car-2.' in proven.summary
+
+
+def test_the_reference_verifier_accepts_each_part(ledger: Ledger):
+    parts = decode_trace(trace(ledger).raw)
+    assert {reference_verdict(each, ledger.genesis.chain_id, None) for each in parts} == {"PROVEN"}
+
+
+def test_a_trace_of_an_earlier_block_names_that_block(ledger: Ledger):
+    headline = trace(ledger, BEFORE_SERVICE).proven.summary[0]
+    assert f"(block {BEFORE_SERVICE})" in headline
+    assert "exactly 3 other twins" in headline
+
+
+@pytest.mark.parametrize("dropped", REACHED[1:])
+def test_the_command_names_any_twin_that_was_dropped(ledger: Ledger, tmp_path: Path, dropped: str):
+    parts = decode_trace(trace(ledger).raw)
+    del parts[REACHED.index(dropped)]
+    (file := tmp_path / "short.proof").write_bytes(encode_trace(parts))
+    arguments = [str(file), "--chain-id", ledger.genesis.chain_id.hex()]
+    result = CliRunner().invoke(verify_command, arguments)
+    assert result.exit_code == 1
+    assert "TRACE_INCOMPLETE" in result.stderr
+    assert f"leads to {dropped}, which is not in the file" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "stand_in",
+    [proofs.twin("b", at=BEFORE_SERVICE), proofs.parts({"b": []})],
+    ids=["older", "partial"],
+)
+def test_a_car_cannot_be_hidden_behind_another_proof_of_its_part(
+    ledger: Ledger, stand_in: proofs.Question
+):
+    lot, a, _, car, _ = decode_trace(trace(ledger).raw)
+    forged = encode_trace([lot, a, answer(ledger, stand_in).raw, car])
+    with refused(Code.PROOF_INVALID):
+        verify_trace(forged, ledger.genesis.chain_id)
+
+
+@pytest.mark.parametrize("surplus", ["plant", "car-1"])
+def test_no_twin_can_be_added(ledger: Ledger, surplus: str):
+    parts = [*decode_trace(trace(ledger).raw), answer(ledger, proofs.twin(surplus)).raw]
+    with refused(Code.PROOF_INVALID):
+        verify_trace(encode_trace(parts), ledger.genesis.chain_id)
+
+
+def test_a_trace_needs_the_right_chain_id(ledger: Ledger):
+    raw = trace(ledger).raw
+    with refused(Code.PROOF_NOT_ANCHORED):
+        verify_trace(raw, None)
+    with refused(Code.PROOF_WRONG_CHAIN):
+        verify_trace(raw, bytes(32))
+
+
+@pytest.mark.parametrize(
+    "content", [[], [1], {}, [b"x"], [b""] * (TWINS_MAX + 1)], ids=lambda each: str(each)[:8]
+)
+def test_a_file_that_is_no_list_of_proofs_is_malformed(content: CanonicalValue):
+    with refused(Code.PROOF_MALFORMED):
+        verify_trace(FIRST_LINE + encode(content), bytes(32))
+
+
+@pytest.mark.parametrize("limit", ["TWINS_MAX", "MAX_BYTES"])
+def test_a_trace_beyond_a_limit_is_refused_and_not_cut(
+    ledger: Ledger, monkeypatch: pytest.MonkeyPatch, limit: str
+):
+    exact = {"TWINS_MAX": len(REACHED), "MAX_BYTES": len(trace(ledger).raw)}[limit]
+    monkeypatch.setattr(whole_traces, limit, exact)
+    trace(ledger)
+    monkeypatch.setattr(whole_traces, limit, exact - 1)
+    with refused(Code.PROOF_TOO_LARGE):
+        trace(ledger)
