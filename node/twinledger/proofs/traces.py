@@ -25,8 +25,8 @@ from twinledger.proofs.wording.phrases import plural
 FIRST_LINE: Final = b"twinledger-trace/v1\n"
 TWINS_MAX: Final = 2_000
 _LIMITS: Final = (
-    "Anything about relationships that nobody recorded, or that were removed before this block or"
-    " added after it. The sender chose the block: check its date.",
+    "Anything about relationships that were never recorded, or were removed before this block.",
+    "That nothing was added after this block. The sender chose the block: check its date.",
     "Anything about twins that only point to these.",
 )
 

@@ -1,6 +1,6 @@
 """A lot of air bag inflators is recalled, and the authority checks that no car was left out.
 
-Relationships point in the direction in which a defect spreads: a lot `contains` inflators, and an inflator is
+Relationships point where a defect spreads: a lot `contains` inflators, and an inflator is
 `fittedIn` a car. The proof of a whole twin shows all that start from it, so the trace of a lot can
 be proven complete. With the usual arrows, from a car to its parts, it could not.
 """
