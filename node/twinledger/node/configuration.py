@@ -1,20 +1,12 @@
 """The node's own settings: one TOML file, checked before anything is opened."""
 
 import os
-import tomllib
 from pathlib import Path
 from typing import Annotated
 
-from pydantic import (
-    BaseModel,
-    ConfigDict,
-    Field,
-    NonNegativeInt,
-    RootModel,
-    StringConstraints,
-    ValidationError,
-)
+from pydantic import Field, NonNegativeInt, RootModel, StringConstraints
 
+from twinledger.files.settings import Section, read_settings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
@@ -25,13 +17,7 @@ from twinledger.storage.content.store import ContentStore
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 
 
-class _Section(BaseModel):
-    """A table of the file. Unknown keys are errors, so that a mistyped key is noticed."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
-
-
-class NodeSection(_Section):
+class NodeSection(Section):
     """The node's id and the locations of its files. Paths are relative to the settings file."""
 
     id: str
@@ -43,20 +29,20 @@ class NodeSection(_Section):
     """The recovery file of a node that begins with a new epoch."""
 
 
-class KeysSection(_Section):
+class KeysSection(Section):
     """The folder of the node's own keys, relative to the settings file."""
 
     folder: Path = Path("keys")
 
 
-class ListenSection(_Section):
+class ListenSection(Section):
     """The addresses at which the node listens."""
 
     client: Address
     peer: Address
 
 
-class ConnectionsSection(_Section):
+class ConnectionsSection(Section):
     """How many connections may be open at once; fewer where the limit of open files is low."""
 
     clients: int = Field(default=4_096, ge=16)
@@ -65,21 +51,21 @@ class ConnectionsSection(_Section):
     """The largest share of a nearly full port that one address may keep."""
 
 
-class TransportSection(_Section):
+class TransportSection(Section):
     """The encryption of connections."""
 
     insecure: bool = False
     """Use plaintext and do not authenticate peers. Only for a devnet on one machine."""
 
 
-class PoolSection(_Section):
+class PoolSection(Section):
     """The limits of the pool of pending transactions."""
 
     max_transactions: int = Field(default=20_000, ge=1)
     max_bytes: int = Field(default=64 << 20, ge=1 << 20)
 
 
-class StorageSection(_Section):
+class StorageSection(Section):
     """When the disk counts as nearly full, and how much of the past is kept."""
 
     min_free_mib: int = Field(default=256, ge=1)
@@ -95,7 +81,7 @@ class StorageSection(_Section):
     """The budget for the records that the newest blocks changed, for mirrors; 0 keeps none."""
 
 
-class ContentSection(_Section):
+class ContentSection(Section):
     """Where private properties and files are kept, and how much room they may take."""
 
     folder: Path = Path("content")
@@ -109,7 +95,7 @@ class ContentSection(_Section):
     """The free space that content leaves, beyond `storage.min_free_mib`."""
 
 
-class ConsensusSection(_Section):
+class ConsensusSection(Section):
     """The timing of consensus: the length of a tick, and heartbeats and elections in ticks."""
 
     tick_ms: int = Field(default=20, ge=1, le=1000)
@@ -122,7 +108,7 @@ class ConsensusSection(_Section):
     """Whether this node helps a few others elect a leader although it knows of a larger quorum."""
 
 
-class HeadsSection(_Section):
+class HeadsSection(Section):
     """How often the newest head is signed again while nothing is executed."""
 
     sign_again_s: float = Field(default=10.0, ge=0.1, le=3600)
@@ -134,13 +120,13 @@ class PeersSection(RootModel[dict[str, Address]]):
     root: dict[str, Address] = {}
 
 
-class LogSection(_Section):
+class LogSection(Section):
     """The JSON lines written to standard error."""
 
     level: Annotated[str, StringConstraints(pattern="^(debug|info|warning|error)$")] = "info"
 
 
-class Configuration(_Section):
+class Configuration(Section):
     """The whole file."""
 
     node: NodeSection
@@ -175,15 +161,7 @@ def load(path: Path) -> Configuration:
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
-    try:
-        content = tomllib.loads(path.read_text(encoding="utf-8"))
-        configuration = Configuration.model_validate(content)
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
-    except ValidationError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error)}") from error
+    configuration = read_settings(path, Configuration)
     if configuration.consensus.election_ticks <= configuration.consensus.heartbeat_ticks:
         raise LedgerError(
             Code.CONFIG_INVALID,
@@ -206,13 +184,6 @@ def _require_content_apart(configuration: Configuration, path: Path) -> None:
             inside = Path(os.path.realpath(folder)).is_relative_to(os.path.realpath(other))
             if inside and name != other_name:
                 raise LedgerError(Code.CONFIG_INVALID, f"{path}: {name} lies within {other_name}")
-
-
-def _sentences(error: ValidationError) -> str:
-    return "; ".join(
-        f"{'.'.join(str(part) for part in fault['loc'])}: {fault['msg']}"
-        for fault in error.errors()
-    )
 
 
 def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configuration:

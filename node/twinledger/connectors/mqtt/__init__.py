@@ -1,0 +1,13 @@
+"""The connector between an MQTT broker and the ledger (docs/connectors/mqtt.md).
+
+Read in this order:
+
+    topics        patterns with named parts, and templates that use them
+    settings      the settings file
+    payloads      from a message to readings, or to the answer to a command
+    session       one connection to the broker
+    intake        stores messages in the outbox, and only then acknowledges them
+    publishing    sends the state of twins and their open requests to the broker
+    running       keeps both directions going through every outage
+    checking      tries the settings without recording anything
+"""

@@ -1,0 +1,166 @@
+"""Runs the connector: keeps both directions going through outages of the broker and the ledger."""
+
+import asyncio
+import json
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import nullcontext
+from typing import Any, Final, NoReturn
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from twinledger.client import Identity, connect
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.connectors import Outbox, Problem
+from twinledger.connectors.metrics import serving_metrics
+from twinledger.connectors.mqtt.intake import Intake
+from twinledger.connectors.mqtt.publishing import Publisher
+from twinledger.connectors.mqtt.session import Session, open_session
+from twinledger.connectors.mqtt.settings import Settings, host_and_port
+from twinledger.ledger.errors import Code, LedgerError
+
+_BROKER: Final = "the broker"
+_SUBSCRIBED: Final = "mqtt/subscribed"
+_BROKER_ERRORS: Final = (
+    Code.BROKER_UNREACHABLE,
+    Code.BROKER_REFUSED,
+    Code.BROKER_TLS_FAILED,
+    Code.CONFIG_INVALID,  # a certificate or password that is just being replaced
+)
+_PAUSE_SECONDS_MIN: Final = 0.1
+_PAUSE_SECONDS_MAX: Final = 5.0
+_STEADY_SECONDS: Final = 5.0
+"""How long a connection must last to end a problem: two clients with one id take turns."""
+
+
+async def run(
+    settings: Settings,
+    identity: Identity,
+    on_problem: Callable[[Problem], None],
+    on_subscribed: Callable[[list[str]], None],
+) -> NoReturn:
+    """Runs until it is cancelled. `on_subscribed` is called once, with the topic filters.
+
+    Raises:
+        LedgerError: the outbox cannot be used, or the address of the metrics is taken.
+    """
+    outbox = Outbox(
+        settings.outbox.file,
+        profile=settings.ledger.profile,
+        identity=identity,
+        max_bytes=settings.outbox.max_mib << 20,
+        max_age_seconds=settings.outbox.max_age_seconds,
+        one_by_one=settings.outbox.one_by_one,
+        on_problem=on_problem,
+    )
+    async with outbox:
+        connector = _Connector(settings, identity, outbox, on_subscribed)
+        listen = settings.metrics.listen
+        with (
+            serving_metrics(*host_and_port(listen), outbox, connector.metrics)
+            if listen
+            else nullcontext()
+        ):
+            await connector.run()
+
+
+class _Connector:
+    def __init__(
+        self,
+        settings: Settings,
+        identity: Identity,
+        outbox: Outbox,
+        on_subscribed: Callable[[list[str]], None],
+    ) -> None:
+        self._settings, self._identity, self._outbox = settings, identity, outbox
+        self._on_subscribed: Callable[[list[str]], None] | None = on_subscribed
+        self._intake = Intake(settings, outbox)
+        self._publishers = [Publisher(each, outbox.problems) for each in settings.publish]
+        self._is_connected = False
+        self._pause_seconds = _PAUSE_SECONDS_MIN
+
+    async def run(self) -> NoReturn:
+        while True:
+            try:
+                async with open_session(self._settings.broker) as session:
+                    self._is_connected = True
+                    await self._serve(session)
+            except LedgerError as error:
+                if error.code not in _BROKER_ERRORS:
+                    raise
+                self._outbox.problems.report(_BROKER, error)
+            self._is_connected = False
+            await asyncio.sleep(self._pause_seconds)
+            self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
+
+    async def _serve(self, session: Session) -> None:
+        """Ends only with the intake, so that a lost connection never interrupts storing."""
+        works: list[Coroutine[Any, Any, None]] = [self._subscribe(session)]
+        works += [self._publish(each, session) for each in self._publishers]
+        intake = asyncio.create_task(self._intake.run(session))
+        others = [asyncio.create_task(each) for each in works]
+        try:
+            done, _ = await asyncio.wait([intake, *others], return_when=asyncio.FIRST_EXCEPTION)
+            for each in done:
+                each.result()
+        finally:
+            await cancel_and_wait(intake, *others)
+
+    async def _subscribe(self, session: Session) -> None:
+        """Subscribes to the filters of the settings, and ends those of earlier settings."""
+        outbox, wanted = self._outbox, self._settings.filters
+        earlier: list[str] = json.loads(outbox.mark(_SUBSCRIBED) or "[]")
+        if earlier and not session.resumed:
+            outbox.problems.report("the session", LedgerError(Code.BROKER_FORGOT))
+        for topic_filter in sorted({*earlier} - {*wanted}):
+            await self._attempt(topic_filter, session.unsubscribe)
+        subscribed = [each for each in wanted if await self._attempt(each, session.subscribe)]
+        if earlier != wanted and len(subscribed) == len(wanted):
+            await outbox.put([], marks={_SUBSCRIBED: json.dumps(wanted)})
+        if self._on_subscribed and (subscribed or not wanted):
+            self._on_subscribed(subscribed)
+            self._on_subscribed = None
+        await asyncio.sleep(_STEADY_SECONDS)
+        self._pause_seconds = _PAUSE_SECONDS_MIN
+        for code in _BROKER_ERRORS:
+            outbox.problems.resolve(_BROKER, code)
+        outbox.problems.resolve("the session")
+
+    async def _attempt(
+        self, topic_filter: str, call: Callable[[str], Coroutine[Any, Any, None]]
+    ) -> bool:
+        """Returns whether the broker agreed. One refused filter does not stop the others."""
+        subject = f"filter {topic_filter}"
+        try:
+            await call(topic_filter)
+        except LedgerError as error:
+            if error.code is not Code.BROKER_REFUSED:
+                raise
+            self._outbox.problems.report(subject, error)
+            return False
+        self._outbox.problems.resolve(subject)
+        return True
+
+    async def _publish(self, publisher: Publisher, session: Session) -> None:
+        profile = self._settings.ledger.profile
+        while True:
+            try:
+                async with connect(profile=profile, identity=self._identity) as ledger:
+                    await publisher.run(ledger, session)
+            except LedgerError as error:
+                if error.code is Code.BROKER_UNREACHABLE:
+                    raise
+                self._outbox.problems.report(publisher.subject, error)
+            await asyncio.sleep(_PAUSE_SECONDS_MAX)
+
+    def metrics(self) -> Iterator[Metric]:
+        yield GaugeMetricFamily(
+            "twinledger_mqtt_connected", "1 while connected to the broker.", self._is_connected
+        )
+        published = sum(each.published for each in self._publishers)
+        yield CounterMetricFamily("twinledger_mqtt_published", "Messages sent.", published)
+        messages = CounterMetricFamily(
+            "twinledger_mqtt_messages", "Messages received.", labels=["outcome"]
+        )
+        for outcome, count in self._intake.counts.items():
+            messages.add_metric([outcome], count)
+        yield messages

@@ -1,0 +1,201 @@
+"""The settings of the MQTT connector: one TOML file, checked before anything is opened."""
+
+from itertools import combinations
+from pathlib import Path
+from typing import Annotated, Literal, Self
+
+from pydantic import AfterValidator, Field, PlainValidator, ValidationInfo, model_validator
+
+from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
+from twinledger.connectors.units import unit_named
+from twinledger.files.settings import Section, read_settings
+from twinledger.ledger import names
+from twinledger.ledger.canonical import MAX_DEPTH
+from twinledger.ledger.errors import LedgerError
+
+
+def _beside_the_file(path: Path, info: ValidationInfo) -> Path:
+    return Path(info.context or "") / path
+
+
+def _address(text: str) -> str:
+    if not names.is_address(text):
+        raise ValueError("an address is HOST:PORT")
+    return text
+
+
+def _pattern(text: object) -> Pattern:
+    if not isinstance(text, str):
+        raise ValueError("a topic is a text")  # noqa: TRY004 - pydantic reports only this kind
+    return Pattern(text)
+
+
+def _of_one_twin(pattern: Pattern) -> Pattern:
+    if names_in(pattern.text) != {"twin"} or {"+", "#"} & set(pattern.text):
+        raise ValueError("it needs the level {twin}, and may have no other name, + or #")
+    return pattern
+
+
+File = Annotated[Path, AfterValidator(_beside_the_file)]
+Address = Annotated[str, AfterValidator(_address)]
+Topic = Annotated[Pattern, PlainValidator(_pattern)]
+TwinTopic = Annotated[Topic, AfterValidator(_of_one_twin)]
+
+
+def host_and_port(address: str) -> tuple[str, int]:
+    """Splits an address; an IPv6 host loses its brackets."""
+    host, _, port = address.rpartition(":")
+    return host.strip("[]"), int(port)
+
+
+class LedgerSection(Section):
+    """The ledger, and the identity that signs; by default the profile's."""
+
+    profile: File
+    key: File | None = None
+
+
+class BrokerSection(Section):
+    """The broker, and how to log in."""
+
+    address: Address
+    client_id: str = Field(min_length=1, max_length=128)
+    """The name under which the broker keeps messages while the connector is away."""
+    version: Literal["5", "3.1.1"] = "5"
+    tls: bool = True
+    ca_file: File | None = None
+    certificate: File | None = None
+    key: File | None = None
+    username: str | None = None
+    password_file: File | None = None
+    subscribe: tuple[Topic, ...] = ()
+    """Further topics to listen to, so that those without a mapping are reported."""
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if not self.tls and (self.ca_file or self.certificate):
+            raise ValueError("ca_file and certificate need tls = true")
+        if (self.key and not self.certificate) or (self.password_file and not self.username):
+            raise ValueError("key needs a certificate, and password_file a username")
+        return self
+
+
+class OutboxSection(Section):
+    """The file in which readings wait for the ledger."""
+
+    file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
+    max_mib: int = Field(default=1024, ge=1)
+    max_age_seconds: float = Field(default=10.0, gt=0, le=3600)
+    one_by_one: bool = False
+
+
+class MetricsSection(Section):
+    """The address at which Prometheus gets the metrics; none by default."""
+
+    listen: Address | None = None
+
+
+class ReadingMapping(Section):
+    """A mapping from topics to a series or a property. Keys that end in `_at` are JSON paths."""
+
+    topic: Topic
+    twin: str
+    series: str | None = None
+    property: str | None = None
+    value_at: str | None = None
+    time_at: str | None = None
+    time_unit: Literal["s", "ms", "us", "ns"] | None = None
+    unit: Annotated[str, AfterValidator(unit_named)] | None = None
+    unit_at: str | None = None
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if (self.series is None) == (self.property is None):
+            raise ValueError("name either a series or a property")
+        if self.unit and self.unit_at:
+            raise ValueError("give either unit or unit_at")
+        if (self.time_at or self.unit_at) and not self.value_at:
+            raise ValueError("time_at and unit_at need value_at")
+        name = self.series or self.property or ""
+        example = dict.fromkeys(names_in(self.topic.text), "x")
+        if missing := sorted((names_in(self.twin) | names_in(name)) - example.keys()):
+            raise ValueError(f"the topic has no part {{{missing[0]}}}")
+        try:
+            names.twin_id(fill(self.twin, example))
+            names.path(fill(name, example), MAX_DEPTH)
+        except LedgerError as error:
+            raise ValueError(error.message) from error
+        return self
+
+
+class Publication(Section):
+    """The topics of the twins whose ids begin with a prefix."""
+
+    prefix: str
+    state: TwinTopic | None = None
+    commands: TwinTopic | None = None
+    answers: TwinTopic | None = None
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if not (self.state or self.commands) or bool(self.commands) != bool(self.answers):
+            raise ValueError("give state, or commands and answers, or all three")
+        try:
+            names.twin_id_prefix(self.prefix)
+        except LedgerError as error:
+            raise ValueError(error.message) from error
+        return self
+
+
+class Settings(Section):
+    """The whole file."""
+
+    ledger: LedgerSection
+    broker: BrokerSection
+    outbox: OutboxSection = Field(default={}, validate_default=True)  # type: ignore[assignment]
+    metrics: MetricsSection = MetricsSection()
+    readings: tuple[ReadingMapping, ...] = Field(default=(), max_length=1000)
+    publish: tuple[Publication, ...] = Field(default=(), max_length=16)
+
+    @property
+    def outgoing(self) -> list[Pattern]:
+        """The topics to which the connector publishes."""
+        return [topic for each in self.publish for topic in (each.state, each.commands) if topic]
+
+    @property
+    def incoming(self) -> list[Pattern]:
+        """The topics that the connector stores."""
+        answers = [each.answers for each in self.publish if each.answers]
+        return [*(each.topic for each in self.readings), *answers]
+
+    @property
+    def filters(self) -> list[str]:
+        """The subscriptions: every filter that no other one covers."""
+        wanted = {each.filter for each in (*self.incoming, *self.broker.subscribe)}
+        return sorted(one for one in wanted if not any(covers(w, one) for w in wanted - {one}))
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if not self.readings and not self.publish:
+            raise ValueError("there is neither [[readings]] nor [[publish]]")
+        for own in self.outgoing:
+            for other in self.incoming:
+                if overlap(own.filter, other.filter):
+                    raise ValueError(f"{other.text} would read what is published to {own.text}")
+        # A broker may deliver a message once for each subscription that it matches.
+        for one, another in combinations(self.filters, 2):
+            if overlap(one, another):
+                raise ValueError(
+                    f"a topic can match both {one} and {another}, and would arrive twice; "
+                    "add a filter that covers both to broker.subscribe"
+                )
+        return self
+
+
+def load(path: Path) -> Settings:
+    """Reads and checks a settings file. Its paths are relative to its folder.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
+    """
+    return read_settings(path, Settings)

@@ -1,0 +1,43 @@
+"""Reads a TOML file of settings into a pydantic model."""
+
+import tomllib
+from pathlib import Path
+from typing import TypeVar
+
+from pydantic import BaseModel, ConfigDict, ValidationError
+
+from twinledger.ledger.errors import Code, LedgerError
+
+
+class Section(BaseModel):
+    """A table of the file. Unknown keys are errors, so that a mistyped key is noticed."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+Whole = TypeVar("Whole", bound=Section)
+
+
+def read_settings(path: Path, model: type[Whole]) -> Whole:
+    """Reads and checks a file. Validators get its folder as their context.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
+    """
+    try:
+        content = tomllib.loads(path.read_text(encoding="utf-8"))
+        return model.model_validate(content, context=path.resolve().parent)
+    except OSError as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
+    except ValidationError as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error)}") from error
+
+
+def _sentences(error: ValidationError) -> str:
+    sentences = []
+    for fault in error.errors():
+        key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
+        sentences.append(f"{key}: {text}" if key else text)
+    return "; ".join(sentences)
