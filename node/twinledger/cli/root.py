@@ -97,6 +97,13 @@ COMMANDS = {
         "Run your company's explorer, REST interface and SQL copy.",
         _OPERATING,
     ),
+    "connect": LazyCommand(
+        f"{_HERE}.connectors.group",
+        "connect",
+        "connectors",
+        "Connect a plant's machines to the ledger.",
+        _OPERATING,
+    ),
     "sim": LazyCommand(
         f"{_HERE}.local.sim",
         "sim",

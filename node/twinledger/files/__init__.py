@@ -5,4 +5,5 @@ the content of a file.
 
 Read in this order: ``durable`` (the writing and syncing; raises OSError), then ``user_files`` (the
 same for files that a user names; raises LedgerError), and ``paths`` (whether a file is there).
+``settings`` reads a TOML file into a model, and needs pydantic.
 """

@@ -108,10 +108,11 @@ class Intake:
 
     def _reason_to_skip(self, message: Message, is_mapped: bool, is_undated: bool) -> str | None:
         fingerprint = _fingerprint(message) if is_undated and message.packet_id else ""
-        if fingerprint and message.redelivered and fingerprint in self._delivered:
-            return "redelivered"
+        is_stored = fingerprint and message.redelivered and fingerprint in self._delivered
         if message.packet_id:
             self._delivered.append(fingerprint)
+        if is_stored:
+            return "redelivered"
         if is_mapped:
             return "retained" if message.retained else None
         if any(each.match(message.topic) for each in self._settings.outgoing):

@@ -9,7 +9,7 @@ from typing import Any, Final, NoReturn
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from twinledger.client import Identity, connect
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.connection.failures import cancel_and_wait, end_if_cancelled
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.intake import Intake
@@ -93,7 +93,7 @@ class _Connector:
             self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
 
     async def _serve(self, session: Session) -> None:
-        """Ends only with the intake, so that a lost connection never interrupts storing."""
+        """Lets the intake finish when the connection fails: it has noted what it is storing."""
         works: list[Coroutine[Any, Any, None]] = [self._subscribe(session)]
         works += [self._publish(each, session) for each in self._publishers]
         intake = asyncio.create_task(self._intake.run(session))
@@ -101,7 +101,12 @@ class _Connector:
         try:
             done, _ = await asyncio.wait([intake, *others], return_when=asyncio.FIRST_EXCEPTION)
             for each in done:
-                each.result()
+                error = each.exception()
+                if not isinstance(error, LedgerError) or error.code not in _BROKER_ERRORS:
+                    each.result()
+                else:
+                    session.abandon(error)
+            await intake
         finally:
             await cancel_and_wait(intake, *others)
 
@@ -149,6 +154,7 @@ class _Connector:
             except LedgerError as error:
                 if error.code is Code.BROKER_UNREACHABLE:
                     raise
+                end_if_cancelled()
                 self._outbox.problems.report(publisher.subject, error)
             await asyncio.sleep(_PAUSE_SECONDS_MAX)
 

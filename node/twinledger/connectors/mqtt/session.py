@@ -148,6 +148,12 @@ class Session:
                 self._client.ack(each.packet_id, 1)
         self._watch_socket()
 
+    def abandon(self, reason: LedgerError) -> None:
+        """Reads no more. `receive` still returns the messages that have arrived."""
+        self._failure = self._failure or reason
+        self._detach()
+        self._changed.set()
+
     def close(self) -> None:
         """Disconnects."""
         if self._descriptor is not None:
@@ -238,9 +244,7 @@ class Session:
     def _on_lost(self, reason: str) -> None:
         code = Code.BROKER_TLS_FAILED if "ALERT" in self._socket_error else Code.BROKER_UNREACHABLE
         reason = self._socket_error or reason.replace("Unspecified error", "the connection ended")
-        self._failure = self._failure or LedgerError(code, f"{self._broker.address}: {reason}")
-        self._detach()
-        self._changed.set()
+        self.abandon(LedgerError(code, f"{self._broker.address}: {reason}"))
 
     async def _reply(self, packet_id: int | None, action: str) -> int:
         """Returns the broker's reason code for a packet; BROKER_REFUSED if it is a refusal."""
