@@ -1,12 +1,18 @@
 """Converts a device's readings to the unit of its twin's model, where that is only a factor."""
 
+import time
 from fractions import Fraction
 from typing import Final
 
+from twinledger.client.ledger import Ledger
 from twinledger.client.wire import PropertyValue
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.models.describing import Part, all_parts, unit_at
+
+_REMEMBER_SECONDS: Final = 300.0
+_TWINS_MAX: Final = 100_000
 
 # Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
 _TABLE: Final = """
@@ -69,3 +75,38 @@ def converted(value: PropertyValue, unit: str, model_unit: str) -> PropertyValue
         return int(result) if isinstance(value, int) and result.denominator == 1 else float(result)
     except OverflowError:
         raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}") from None
+
+
+class ModelUnits:
+    """The units that the models of twins give their series and properties."""
+
+    def __init__(self) -> None:
+        self._models: dict[str, str] = {}
+        """The model of each twin."""
+        self._parts: dict[str, dict[str, Part]] = {}
+        """The parts of each model, by path."""
+        self._expires_at = 0.0
+
+    def forget(self) -> None:
+        """Has every twin read again: it may have another model by now."""
+        self._models.clear()
+        self._parts.clear()
+        self._expires_at = time.monotonic() + _REMEMBER_SECONDS
+
+    async def unit(self, ledger: Ledger, twin_id: str, name: str) -> str:
+        """Returns the unit of a series or a property; empty if there is none.
+
+        Raises:
+            LedgerError: the errors of `Twins.get`.
+        """
+        if time.monotonic() > self._expires_at or len(self._models) >= _TWINS_MAX:
+            self.forget()
+        if (model := self._models.get(twin_id)) is None:
+            model = self._models[twin_id] = (await ledger.twins.get(twin_id)).model
+        if not model.startswith("dtmi:"):
+            return ""
+        if (parts := self._parts.get(model)) is None:
+            records = await ledger.models.resolve(model)
+            models = {key: each.model for key, each in records.items()}
+            parts = self._parts[model] = {each.path: each for each in all_parts(model, models)}
+        return unit_at(parts, name)

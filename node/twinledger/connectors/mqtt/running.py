@@ -55,7 +55,7 @@ async def run(
     async with outbox:
         connector = _Connector(settings, identity, outbox, on_subscribed)
         listen = settings.metrics.listen
-        with (
+        async with (
             serving_metrics(*host_and_port(listen), outbox, connector.metrics)
             if listen
             else nullcontext()

@@ -87,6 +87,8 @@ class Step(Enum):
         " --data DATA_FOLDER"
     )
 
+    RETRY_READINGS = "connect retry --config CONNECTOR_TOML"
+
     NODE_STATUS = "node status --node NODE --profile PROFILE"
     AUDIT = "node audit DATA_FOLDER"
     UNDO_DRAIN = "node drain --undo --node NODE --profile PROFILE"

@@ -1,0 +1,1 @@
+"""`twinledger connect`: runs and inspects the connectors between a plant and the ledger."""

@@ -1,0 +1,130 @@
+"""`twinledger connect mqtt|status|retry`."""
+
+import asyncio
+import signal
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.advice import completed, next_command
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.connectors import Problem, read_rejections, read_status, request_retry
+from twinledger.connectors.mqtt.settings import Settings, load
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+_config_option = click.option(
+    "--config", type=FILE, required=True, help="The connector's settings: docs/connectors/mqtt.md."
+)
+
+
+@click.group(
+    cls=ExampledGroup,
+    example="""
+twinledger connect mqtt --config plant.toml --check
+twinledger connect mqtt --config plant.toml
+twinledger connect status --config plant.toml
+""",
+)
+def connect() -> None:
+    """Connects a plant's machines to the ledger, with the protocols that they already speak."""
+
+
+@connect.command(cls=ExampledCommand, example="twinledger connect mqtt --config plant.toml")
+@_config_option
+@click.option(
+    "--check", is_flag=True, help="Only try the settings, the broker and the ledger, and exit."
+)
+def mqtt(config: Path, check: bool) -> None:
+    """Records an MQTT broker's messages, and publishes twins' changes and commands.
+
+    It runs until it receives SIGTERM or Ctrl-C, and also while the broker or the ledger is down.
+    Each problem is written to standard error once. Killing it is always safe.
+    """
+    settings = load(config)
+    key = settings.ledger.key or Profile.load(settings.ledger.profile).key
+    if key is None:
+        detail = f"{config}: ledger.key is needed, because the profile names no key file"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    identity = Identity.load(key, ask_passphrase)
+    if not check:
+        asyncio.run(_run(settings, identity))
+    elif not asyncio.run(_check(settings, identity)):
+        raise SystemExit(1)
+
+
+async def _run(settings: Settings, identity: Identity) -> None:
+    from twinledger.connectors.mqtt.running import run
+
+    running = asyncio.create_task(run(settings, identity, _print_problem, _print_subscriptions))
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, running.cancel)
+    with suppress(asyncio.CancelledError):
+        await running
+
+
+def _print_problem(problem: Problem) -> None:
+    click.echo(str(problem), err=True)
+
+
+def _print_subscriptions(filters: list[str]) -> None:
+    click.echo(f"Subscribed to {', '.join(filters) or 'no topic'}.")
+
+
+async def _check(settings: Settings, identity: Identity) -> bool:
+    from twinledger.connectors.mqtt.checking import check
+
+    is_sound = True
+    async for subject, result in check(settings, identity):
+        if isinstance(result, LedgerError):
+            is_sound = False
+            click.echo(f"FAILED  {subject}: {printable(result.summary)}")
+            click.echo(completed(f"        Next: {result.next_step}"))
+        else:
+            click.echo(f"ok      {subject}: {result}")
+    return is_sound
+
+
+@connect.command(cls=ExampledCommand, example="twinledger connect status --config plant.toml")
+@_config_option
+@json_option
+def status(config: Path, as_json: bool) -> None:
+    """Shows a connector's counts, problems and rejected readings, whether or not it runs."""
+    file = load(config).outbox.file
+    counts, rejections = read_status(file), read_rejections(file)
+    rows = [
+        (each.twin, each.name, each.count, str(each.error.code), each.error.message)
+        for each in rejections
+    ]
+    columns = ("twin", "name", "count", "code", "reason")
+    if as_json:
+        rejected = [dict(zip(columns, row, strict=True)) for row in rows]
+        print_json({"status": counts, "rejections": rejected})
+        return
+    names = ("recorded", "waiting", "repeats", "rejected", "discarded")
+    print_fields((name, f"{getattr(counts, name):,}") for name in names)
+    for problem in counts.problems:
+        click.echo(f"\n{problem} (count: {problem.count:,})")
+    if rows:
+        click.echo()
+        print_table([each.upper() for each in columns], rows)
+        click.echo("\nWhen the cause is removed, send them again:")
+        click.echo(next_command(Step.RETRY_READINGS, connector_toml=config))
+
+
+@connect.command(cls=ExampledCommand, example="twinledger connect retry --config plant.toml")
+@_config_option
+@click.option(
+    "--uncertain", is_flag=True, help="Also those that may be on the ledger, and so may double."
+)
+def retry(config: Path, uncertain: bool) -> None:
+    """Has a connector send its rejected readings again, now or when it next runs."""
+    count = request_retry(load(config).outbox.file, uncertain=uncertain)
+    click.echo(f"The connector will send {count:,} reading{'' if count == 1 else 's'} again.")
