@@ -27,7 +27,8 @@ from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.store import Pending, Store
-from twinledger.ledger.canonical import decode
+from twinledger.connectors.units import ModelUnits, converted
+from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 
@@ -76,6 +77,7 @@ class Delivery:
         """The subjects whose latest round had a rejection."""
         self._rejected = set[str]()
         """The subjects with a rejection in this round."""
+        self._units = ModelUnits()
         self._height = 0
         """A certified height. Whatever is signed now can only be in a later block."""
 
@@ -93,6 +95,7 @@ class Delivery:
         if pending := await self._on_disk(self._store.pending):
             await self._settle(ledger, pending)
         if await self._on_disk(self._store.requeue):
+            self._units.forget()
             self.end_pauses()
         now = time.monotonic()
         paused = [subject for subject, pause in self._pauses.items() if pause.ends_at > now]
@@ -112,6 +115,7 @@ class Delivery:
     async def _send(self, ledger: Ledger, rows: list[Row], search: CauseSearch) -> None:
         """Sends rows, and halves each rejected transaction until the cause is left alone."""
         limits = session_of(ledger).limits
+        rows = await self._in_model_units(ledger, rows)
         rows = await self._without_hopeless(rows, limits, ledger.now_us)
         loads = deque(_loads(rows, limits, self._one_by_one))
         is_searching = bool(rows) and rows[0].subject in self._pauses
@@ -174,6 +178,30 @@ class Delivery:
                     del self._pauses[next(iter(self._pauses))]
         if count := self._store.status.discarded - discarded:
             self._problems.report("rejected readings", LedgerError(Code.READINGS_DISCARDED), count)
+
+    async def _in_model_units(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
+        """Converts the rows that have a unit, and sets aside those for which that fails."""
+        results: dict[int, Row] = {}
+        for of_subject in _by_subject(row for row in rows if row.unit).values():
+            failed, reason = [], None
+            try:
+                unit = await self._units.unit(ledger, of_subject[0].twin, of_subject[0].name)
+            except LedgerError as error:
+                if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                    raise
+                await self._reject(of_subject, error)
+                continue
+            for row in of_subject:
+                try:
+                    value = converted(decode(row.value), row.unit, unit)
+                except LedgerError as error:
+                    failed.append(row)
+                    reason = error
+                else:
+                    results[row.id] = row._replace(value=encode(value))
+            if reason is not None:
+                await self._reject(failed, reason)
+        return [results.get(row.id, row) for row in rows if not row.unit or row.id in results]
 
     async def _without_hopeless(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
         """Sets aside the rows that this ledger's limits or time rule out; returns the others."""

@@ -14,8 +14,10 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.untrusted import excerpt
 
 VALUE_BYTES_MAX: Final = 65_536
+_UNIT_LENGTH_MAX: Final = 40
 _ROW_BYTES: Final = 40
 """About what a row takes in the file besides its names and its value."""
 
@@ -41,6 +43,7 @@ class Row(NamedTuple):
         time_us: The reading's time; for an answer, the request's number.
         value: The canonical encoding of the value; for an answer, of its result and its error.
         id: Its position in the order of arrival; 0 until it is stored.
+        unit: The unit that the device gave the value; empty if none.
     """
 
     kind: str
@@ -49,6 +52,7 @@ class Row(NamedTuple):
     time_us: int
     value: bytes
     id: int = 0
+    unit: str = ""
 
     @property
     def subject(self) -> str:
@@ -58,12 +62,12 @@ class Row(NamedTuple):
     @property
     def size(self) -> int:
         """The bytes that it counts towards an outbox's `max_bytes`."""
-        return _ROW_BYTES + len(self.twin) + len(self.name) + len(self.value)
+        return _ROW_BYTES + len(self.twin) + len(self.name) + len(self.unit) + len(self.value)
 
     @property
     def digest(self) -> bytes:
         """Is the same for two rows only if one repeats the other."""
-        head = f"{self.subject} {self.time_us} ".encode()
+        head = f"{self.subject} {self.time_us} {self.unit}\0".encode()
         return hashlib.blake2b(head + self.value, digest_size=16).digest()
 
     def operation(self) -> operations.Operation:
@@ -87,6 +91,8 @@ class Reading:
         time: When it was measured: a datetime with a zone, or microseconds since 1970.
         value: The value.
         kind: SAMPLE or PROPERTY.
+        unit: The value's unit, as DTDL names it or as a symbol. When it is sent, it is converted to
+            the unit of the twin's model, or else rejected. That needs the right to read the twin.
 
     Raises:
         LedgerError: no ledger accepts its names, its time or its value, such as a NaN.
@@ -97,18 +103,24 @@ class Reading:
     time: Time
     value: Value
     kind: Kind = Kind.SAMPLE
+    unit: str = ""
 
     def __post_init__(self) -> None:
+        if len(self.unit) > _UNIT_LENGTH_MAX or not self.unit.isprintable():
+            raise LedgerError(Code.BAD_REQUEST, f"{excerpt(self.unit)} is not a unit")
         self.row()
 
     def row(self) -> Row:
         """Returns it as it is stored."""
         if self.kind == Kind.SAMPLE:
-            return _row(self.kind, self.twin, self.name, *sample_of(self.time, self.value))
+            return _row(
+                self.kind, self.twin, self.name, *sample_of(self.time, self.value), self.unit
+            )
         if self.kind != Kind.PROPERTY:
             raise LedgerError(Code.BAD_REQUEST, "a reading is a sample or a property")
         time_us, _ = sample_of(self.time, 0.0)
-        return _row(self.kind, self.twin, self.name, time_us, from_message(to_message(self.value)))
+        value = from_message(to_message(self.value))
+        return _row(self.kind, self.twin, self.name, time_us, value, self.unit)
 
 
 @checked_fields
@@ -137,8 +149,9 @@ class Answer:
         return _row(Kind.ANSWER, self.twin, self.name, self.number, value)
 
 
-def _row(kind: Kind, twin: str, name: str, time_us: int, value: object) -> Row:
+def _row(kind: Kind, twin: str, name: str, time_us: int, value: object, unit: str = "") -> Row:
     raw = encode(value)
     if len(raw) > VALUE_BYTES_MAX:
         raise LedgerError(Code.TOO_LARGE, f"a value of {len(raw):,} of {VALUE_BYTES_MAX:,} bytes")
-    return Row(str(kind), names.twin_id(twin), names.path(name, PATH_DEPTH_MAX), time_us, raw)
+    name = names.path(name, PATH_DEPTH_MAX)
+    return Row(str(kind), names.twin_id(twin), name, time_us, raw, unit=unit)

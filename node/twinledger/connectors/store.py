@@ -33,8 +33,10 @@ _DETAIL_LENGTH_MAX: Final = 300
 _APPLICATION_ID: Final = int.from_bytes(b"TLO1")
 """Marks the file as an outbox of this format."""
 
-_ROW: Final = "kind, twin, name, time_us, value, id"
-_COLUMNS: Final = "kind TEXT, twin TEXT, name TEXT, time_us INTEGER, value BLOB, size INTEGER"
+_ROW: Final = "kind, twin, name, time_us, value, id, unit"
+_COLUMNS: Final = (
+    "kind TEXT, twin TEXT, name TEXT, time_us INTEGER, value BLOB, unit TEXT, size INTEGER"
+)
 _SCHEMA: Final = f"""
 BEGIN;
 CREATE TABLE state (
@@ -223,9 +225,11 @@ class Store:
         with self._step() as execute:
             remember = "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
             new = [
-                (*row[:5], row.size) for row in rows if execute(remember, (row.digest,)).rowcount
+                (*row[:5], row.unit, row.size)
+                for row in rows
+                if execute(remember, (row.digest,)).rowcount
             ]
-            self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?)", new)
+            self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", new)
             execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
             size, count = sum(each[-1] for each in new), len(new)
             self._count(
@@ -306,7 +310,9 @@ class Store:
                 self._count(discarded=self._unreject(oldest, 1 + REJECTED_MAX // 1000)[0])
 
     def _dequeue(self, rows: Sequence[Row]) -> int:
-        size = sum(row.size for row in rows)
+        # As they were stored: a value may have been converted to another unit since.
+        query = f"SELECT coalesce(sum(size), 0) FROM queue WHERE id {_AMONG}"
+        size: int = self._database.execute(query, (_ids(rows),)).fetchone()[0]
         self._database.execute("DELETE FROM pending")
         self._database.execute(f"DELETE FROM queue WHERE id {_AMONG}", (_ids(rows),))
         self._count(waiting=-len(rows), waiting_bytes=-size)

@@ -10,8 +10,10 @@ from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.models.describing import Part, all_parts, unit_at
+from twinledger.twins.models.records import CHECKED_PREFIX
 
 _REMEMBER_SECONDS: Final = 300.0
+_MAGNITUDE_MAX: Final = 2**63
 _TWINS_MAX: Final = 100_000
 
 # Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
@@ -71,10 +73,9 @@ def converted(value: PropertyValue, unit: str, model_unit: str) -> PropertyValue
     # In decimal fractions, so that 68.9 °F is 20.5 °C and not 20.500000000000004.
     absolute = (Fraction(repr(value)) + _ZEROS.get(name, 0)) * given[1]
     result = absolute / wanted[1] - _ZEROS.get(model_unit, 0)
-    try:
-        return int(result) if isinstance(value, int) and result.denominator == 1 else float(result)
-    except OverflowError:
-        raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}") from None
+    if abs(result) >= _MAGNITUDE_MAX:
+        raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
+    return int(result) if isinstance(value, int) and result.denominator == 1 else float(result)
 
 
 class ModelUnits:
@@ -103,7 +104,7 @@ class ModelUnits:
             self.forget()
         if (model := self._models.get(twin_id)) is None:
             model = self._models[twin_id] = (await ledger.twins.get(twin_id)).model
-        if not model.startswith("dtmi:"):
+        if not model.startswith(CHECKED_PREFIX):
             return ""
         if (parts := self._parts.get(model)) is None:
             records = await ledger.models.resolve(model)

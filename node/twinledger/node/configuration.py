@@ -89,7 +89,7 @@ class ContentSection(Section):
     """The key of each item. An erasure cannot reach a copy of this folder, so never make one."""
     quota_mib: int = Field(default=QUOTA_BYTES >> 20, ge=0)
     """The most that this node keeps for the authors of one member."""
-    quotas_mib: dict[str, NonNegativeInt] = {}
+    quotas_mib: dict[str, NonNegativeInt] = Field(default_factory=dict)
     """Other quotas for some members, by name."""
     margin_mib: int = Field(default=MARGIN_BYTES >> 20, ge=0)
     """The free space that content leaves, beyond `storage.min_free_mib`."""

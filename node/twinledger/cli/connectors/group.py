@@ -115,8 +115,8 @@ def status(config: Path, as_json: bool) -> None:
     if rows:
         click.echo()
         print_table([each.upper() for each in columns], rows)
-        click.echo("\nWhen the cause is removed, send them again:")
-        click.echo(next_command(Step.RETRY_READINGS, connector_toml=config))
+        command = next_command(Step.RETRY_READINGS, connector_toml=config)
+        click.echo(f"\nWhen the cause is removed, send them again with `{command}`.")
 
 
 @connect.command(cls=ExampledCommand, example="twinledger connect retry --config plant.toml")

@@ -14,7 +14,9 @@ from twinledger.ledger.errors import Code, LedgerError
 _TIMEOUT_SECONDS: Final = 10.0
 
 
-async def check(settings: Settings, identity: Identity) -> AsyncIterator[tuple[str, str | LedgerError]]:
+async def check(
+    settings: Settings, identity: Identity
+) -> AsyncIterator[tuple[str, str | LedgerError]]:
     """Yields each thing that it tried, with a remark or an error. A connector may be running."""
     try:
         async with open_session(settings.broker, trial=True) as session:

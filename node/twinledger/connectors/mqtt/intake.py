@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Sequence
 from typing import Final, NoReturn
 
+from twinledger.client.wire import stated_microseconds
 from twinledger.connectors import Answer, Outbox, Reading
 from twinledger.connectors.mqtt.payloads import answer_of, content_of, reading_of
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session
@@ -138,7 +139,7 @@ class Intake:
                 self._problems.resolve(subject, code, quiet_seconds=_QUIET_SECONDS)
 
     def _note_clock(self, reading: Reading, message: Message) -> None:
-        series, time_us = (reading.twin, reading.name), reading.time_us
+        series, time_us = (reading.twin, reading.name), stated_microseconds(reading.time)
         if message.redelivered:
             return
         back_us = self._clocks.pop(series, time_us) - time_us

@@ -1,7 +1,16 @@
 """Errors of connectors and of their outbox."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import DOWN, FULL, LOST, STATE, Entry
+from twinledger.ledger.catalogue.entry import (
+    DENIED,
+    DOWN,
+    FULL,
+    INVALID,
+    LOST,
+    MISSING,
+    STATE,
+    Entry,
+)
 
 CONNECTORS: dict[Code, Entry] = {
     # The outbox.
@@ -30,7 +39,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.OUTBOX_FULL: Entry(
         "The outbox is full, so new readings must wait at their source",
-        "If the ledger is down, start it. Otherwise send fewer readings, or raise max_bytes. The "
+        "If the ledger is down, start it. Otherwise send fewer readings, or raise its size. The "
         "outbox drops nothing, but the source may.",
         FULL,
         waiting_helps=True,
@@ -53,5 +62,66 @@ CONNECTORS: dict[Code, Entry] = {
         "The outbox has no room for more rejected readings, and discards the oldest",
         "Remove the causes of the rejections, and retry the readings that are left.",
         LOST,
+    ),
+    # MQTT, and what devices send.
+    Code.BROKER_UNREACHABLE: Entry(
+        "There is no connection to the MQTT broker",
+        "If this lasts, check the broker, broker.address and broker.tls, and that no other "
+        "client has the same client_id. The connector keeps trying.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.BROKER_REFUSED: Entry(
+        "The MQTT broker refuses the connector",
+        "Check the username, the password and the broker's access rules; for a broker without "
+        "MQTT 5, set broker.version. The connector tries again whenever it connects.",
+        DENIED,
+    ),
+    Code.BROKER_TLS_FAILED: Entry(
+        "No encrypted connection to the MQTT broker can be made",
+        "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and "
+        "this machine's clock. The connector keeps trying, and reads the files anew each time.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.BROKER_FORGOT: Entry(
+        "The MQTT broker has forgotten the connector, so messages since the last connection are "
+        "lost",
+        "Turn on the broker's persistence, let it keep sessions for longer, and do not change "
+        "client_id. The connector has subscribed again.",
+        LOST,
+    ),
+    Code.TOPIC_UNMAPPED: Entry(
+        "No mapping fits the topic, so its messages are dropped",
+        "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.",
+        MISSING,
+    ),
+    Code.PAYLOAD_UNREADABLE: Entry(
+        "The message cannot be read, and is dropped",
+        "Correct the device, or the topic's value_at, time_at, time_unit or unit_at.",
+        INVALID,
+    ),
+    Code.QOS_TOO_LOW: Entry(
+        "The device publishes with QoS 0, so its messages are lost while the connector is away",
+        "Set the device to QoS 1. The messages that do arrive are recorded.",
+        STATE,
+    ),
+    Code.MESSAGE_FLOOD: Entry(
+        "Messages arrive faster than the connector stores them",
+        "Unless it is catching up after an outage, slow that device down, or divide the topics "
+        "among several connectors. Messages wait at the broker until its queue is full.",
+        FULL,
+        waiting_helps=True,
+    ),
+    Code.CLOCK_WENT_BACK: Entry(
+        "The time of the readings has jumped back",
+        "Check the device's clock. Its readings are recorded with the times that it gives them.",
+        STATE,
+    ),
+    Code.UNIT_MISMATCH: Entry(
+        "The reading cannot be converted to the unit of the twin's model",
+        "Correct the device's unit, or the connector's. If the model is wrong, migrate the twin "
+        "and retry the rejected readings.",
+        INVALID,
     ),
 }

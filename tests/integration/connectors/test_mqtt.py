@@ -1,0 +1,302 @@
+"""A real broker, the connector's own process and real nodes."""
+
+import asyncio
+import itertools
+import json
+import os
+import random
+import threading
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.integration.connectors.plant import SIGNER, Connector, settings_file
+from tests.integration.single_node import free_address
+from tests.mosquitto import Device, Mosquitto, find_program
+from tests.user import User
+from twinledger.client import SyncLedger, connect_sync
+from twinledger.devnet.control import Devnet
+from twinledger.devnet.creation import create
+from twinledger.devnet.layout import Layout
+from twinledger.ledger.catalogue.steps import Step
+
+GATEWAY = "utility/gateway"
+START_MS = 1_700_000_000_000
+OVEN = {
+    "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
+    "@id": "dtmi:utility:Oven;1",
+    "@type": "Interface",
+    "contents": [
+        {
+            "@type": ["Telemetry", "Temperature"],
+            "name": "heat",
+            "schema": "double",
+            "unit": "degreeCelsius",
+        }
+    ],
+}
+MAPPINGS = """
+    [[readings]]
+    topic = "plant/{machine}/dated"
+    twin = "{machine}"
+    series = "dated"
+    value_at = "v"
+    time_at = "t"
+    time_unit = "ms"
+    [[readings]]
+    topic = "plant/{machine}/bare"
+    twin = "{machine}"
+    series = "bare"
+"""
+PLANT = """
+    subscribe = ["plant/#"]
+    [[readings]]
+    topic = "plant/{machine}/heat"
+    twin = "{machine}"
+    series = "heat"
+    value_at = "v"
+    unit_at = "u"
+    [[readings]]
+    topic = "plant/{machine}/mode"
+    twin = "{machine}"
+    property = "mode"
+    [[publish]]
+    prefix = "valve-"
+    state = "plant/{twin}/state"
+    commands = "plant/{twin}/command"
+    answers = "plant/{twin}/answer"
+"""
+
+
+@contextmanager
+def running_devnet(folder: Path, node_count: int) -> Iterator[Devnet]:
+    find_program()
+    devnet = Devnet(create(folder / "D", node_count))
+    try:
+        asyncio.run(devnet.up())
+        yield devnet
+    finally:
+        devnet.down()
+
+
+def admin_of(layout: Layout):
+    return connect_sync(profile=layout.profile, identity=layout.identity(SIGNER))
+
+
+@pytest.fixture(scope="module")
+def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
+    with running_devnet(tmp_path_factory.mktemp("mqtt"), 1) as devnet:
+        User().type("identity", "add", GATEWAY, "--role", "device", "--devnet", devnet.layout.path)
+        yield devnet
+
+
+@pytest.fixture(scope="module")
+def ledger(devnet: Devnet) -> Iterator[SyncLedger]:
+    with admin_of(devnet.layout) as ledger:
+        yield ledger
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mosquitto]:
+    with Mosquitto(tmp_path_factory.mktemp("broker")) as broker:
+        yield broker
+
+
+@pytest.fixture(scope="module")
+def metrics_address() -> str:
+    return free_address()
+
+
+@pytest.fixture(scope="module")
+def connector(devnet, ledger, broker, metrics_address) -> Iterator[Connector]:
+    ledger.models.add(OVEN)
+    rest = f'{PLANT}{MAPPINGS}[metrics]\nlisten = "{metrics_address}"'
+    config = settings_file(broker.folder, devnet.layout, broker, rest, GATEWAY)
+    with Connector(config) as connector:
+        connector.until_printed("Subscribed to plant/#.")
+        yield connector
+        assert connector.stop() == 0
+        assert "Traceback" not in connector.output
+
+
+def values(ledger: SyncLedger, twin_id: str, series: str) -> list[object]:
+    has_series = any(each.name == series for each in ledger.twins.get(twin_id).series)
+    return [*ledger.twins.samples(twin_id, series).values] if has_series else []
+
+
+def test_bad_messages_are_reported_once_and_stop_nothing(connector, broker, ledger) -> None:
+    ledger.twins.create("oven-1", model="dtmi:utility:Oven;1")
+    with Device(broker) as device:
+        device.publish("plant/oven-1/smell", "1", "2")
+        device.publish(
+            "plant/oven-1/heat", "{", "{", '{"v": 2, "u": "bar"}', '{"v": 3, "u": "bar"}'
+        )
+        device.publish("plant/oven-1/heat", '{"v": 68.9, "u": "°F"}', '{"v": 21, "u": "degC"}')
+    connector.until(lambda: len(values(ledger, "oven-1", "heat")) == 2)
+    assert values(ledger, "oven-1", "heat") == [20.5, 21]
+    for report in (
+        "topic plant/oven-1/smell: TOPIC_UNMAPPED",
+        "topic plant/oven-1/heat: PAYLOAD_UNREADABLE",
+        "sample heat of oven-1: UNIT_MISMATCH",
+    ):
+        (line,) = [each for each in connector.output.splitlines() if each.startswith(report)]
+        assert " Next: " in line
+    connector.until(lambda: connector.status.waiting == 0)
+    assert connector.status.waiting_bytes == 0
+
+
+def test_a_reading_from_the_future_is_set_aside_and_the_next_is_recorded(connector, broker, ledger):
+    ledger.twins.create("clock-1")
+    times = (START_MS, 3 * START_MS, START_MS + 1)
+    with Device(broker) as device:
+        device.publish("plant/clock-1/dated", *(json.dumps({"v": t, "t": t}) for t in times))
+    connector.until(lambda: len(values(ledger, "clock-1", "dated")) == 2)
+    assert values(ledger, "clock-1", "dated") == [START_MS, START_MS + 1]
+    assert connector.output.count("sample dated of clock-1: BAD_SAMPLE_TIME") == 1
+
+
+def test_the_status_names_the_step_that_sends_rejected_readings_again(connector, broker, ledger):
+    with Device(broker) as device:
+        device.publish("plant/late-1/mode", "running")
+    connector.until_printed("property mode of late-1: TWIN_NOT_FOUND")
+    output = User().type("connect", "status", "--config", connector.config)
+    as_json = json.loads(User().type("connect", "status", "--config", connector.config, "--json"))
+    assert ("late-1", "TWIN_NOT_FOUND") in [(e["twin"], e["code"]) for e in as_json["rejections"]]
+    ledger.twins.create("late-1")
+    User().follow(Step.RETRY_READINGS, output)
+    connector.until(lambda: ledger.twins.get("late-1").reported == {"mode": "running"})
+
+
+def test_a_state_is_retained_and_has_no_private_value(connector, broker, ledger) -> None:
+    ledger.twins.create("valve-1", set={"turns": 1})
+    ledger.twins.update("valve-1", set={"code": "secret"}, readers=[GATEWAY])
+    with Device(broker, "plant/valve-1/state") as device:
+        ledger.twins.update("valve-1", increment={"turns": 2}, desired={"open": True})
+        while not json.loads(device.receive().payload)["desired"]:
+            pass
+    with Device(broker, "plant/valve-1/state") as later:
+        state = json.loads(later.receive().payload)
+    assert (state["reported"], state["desired"]) == ({"turns": 3}, {"open": True})
+    assert "plant/valve-1/state" not in connector.output, "its own topic counts as unmapped"
+
+
+def test_a_command_goes_out_and_its_answer_comes_back(connector, broker, ledger) -> None:
+    ledger.twins.create("valve-2")
+    with Device(broker, "plant/valve-2/command") as device:
+        sent = ledger.twins.command("valve-2", "turn", 90, within_seconds=600, wait=False)
+        request = json.loads(device.receive().payload)
+        device.publish("plant/valve-2/answer", json.dumps(request | {"result": request["value"]}))
+    outcome = ledger.twins.outcome("valve-2", sent.number)
+    assert (outcome.result, outcome.answered_by) == (90, (GATEWAY,))
+
+
+def test_the_metrics_count_messages(connector, broker, metrics_address) -> None:
+    def sample(name: str) -> float:
+        with urllib.request.urlopen(f"http://{metrics_address}/metrics") as response:
+            lines = response.read().decode().splitlines()
+        return next(float(line.split()[-1]) for line in lines if line.startswith(f"{name} "))
+
+    unmapped = 'twinledger_mqtt_messages_total{outcome="unmapped"}'
+    before = sample(unmapped)
+    with Device(broker) as device:
+        device.publish("plant/counted", "1", "2")
+    connector.until(lambda: sample(unmapped) == before + 2)
+    assert sample("twinledger_mqtt_connected") == 1
+    assert sample('twinledger_outbox_problems{code="TOPIC_UNMAPPED"}') >= 1
+
+
+def test_a_check_finds_a_wrong_unit_and_leaves_the_connector_alone(
+    connector, devnet, broker, ledger, tmp_path
+) -> None:
+    ledger.twins.create("oven-2", model="dtmi:utility:Oven;1")
+    mapping = '[[readings]]\ntopic = "o"\ntwin = "oven-2"\nseries = "heat"\nunit = "{}"'
+    for unit, exit_code, last in (("K", 0, "in degreeCelsius"), ("bar", 1, "UNIT_MISMATCH")):
+        config = settings_file(tmp_path, devnet.layout, broker, mapping.format(unit))
+        done = User().attempt("connect", "mqtt", "--config", config, "--check")
+        assert (done.exit_code, last in done.output) == (exit_code, True), done.output
+    assert "BROKER_" not in connector.output
+
+
+# Restarts. These come last, because they stop the node that the tests above share.
+
+
+class Sensors(threading.Thread):
+    """Publishes without a pause: numbers with their times, and bare values that mostly repeat.
+
+    Holding `turn` stops it between two bursts. A device that loses its connection sends some
+    messages again, and nobody could tell a bare value that was sent twice from two readings.
+    """
+
+    def __init__(self, broker: Mosquitto, twin_id: str, pause_seconds: float) -> None:
+        super().__init__(daemon=True)
+        self.turn, self.done = threading.Lock(), threading.Event()
+        self.count = 0
+        self._broker, self._twin_id, self._pause_seconds = broker, twin_id, pause_seconds
+
+    def run(self) -> None:
+        while not self.done.wait(self._pause_seconds):
+            with self.turn, Device(self._broker) as device:
+                numbers = range(self.count, self.count + 50)
+                dated = [json.dumps({"v": each, "t": START_MS + each}) for each in numbers]
+                device.publish(f"plant/{self._twin_id}/dated", *dated)
+                device.publish(f"plant/{self._twin_id}/bare", *(str(n // 20) for n in numbers))
+                self.count = numbers.stop
+
+
+def restart_everything(devnet: Devnet, folder: Path, seconds: float, version: str) -> str:
+    """Restarts each part at least once, and compares the ledger with what was published."""
+    chance, twin_id = random.Random(21), "restarted"
+    with admin_of(devnet.layout) as ledger:
+        ledger.twins.create(twin_id)
+    broker = Mosquitto(folder / "broker")
+    config = settings_file(folder, devnet.layout, broker, f'version = "{version}"{MAPPINGS}')
+    with broker, Connector(config) as connector:
+        connector.until_printed("Subscribed")
+        sensors = Sensors(broker, twin_id, pause_seconds=0.1 if seconds else 0.3)
+        sensors.start()
+        end = time.monotonic() + seconds
+        parts = ["connector", "broker", "node"]
+        for restarts in itertools.count():
+            before = connector.status.accepted  # so that it strikes in the middle of the work
+            connector.until(lambda: connector.status.accepted > before)  # noqa: B023
+            if restarts >= len(parts) and time.monotonic() > end:
+                break
+            part = parts[restarts] if restarts < len(parts) else chance.choice(parts)
+            if part == "connector":
+                connector.kill()
+                connector.start()
+            elif part == "broker":
+                with sensors.turn:
+                    broker.stop()
+                    broker.start()
+            else:
+                nodes = devnet.layout.nodes
+                victims = chance.sample(nodes, chance.randint(1, len(nodes)))
+                for node in victims:
+                    asyncio.run(devnet.kill(node.node_id))
+                asyncio.run(devnet.up())
+        sensors.done.set()
+        sensors.join()
+        connector.until(lambda: connector.status.recorded >= 2 * sensors.count)
+        connector.until(lambda: connector.status.waiting == 0)
+    with admin_of(devnet.layout) as ledger:
+        ledger.linearize()
+        assert values(ledger, twin_id, "dated") == [*range(sensors.count)]
+        assert values(ledger, twin_id, "bare") == [each // 20 for each in range(sensors.count)]
+    return f"{restarts} restarts, {2 * sensors.count} readings, {connector.status.repeats} repeats"
+
+
+def test_every_reading_is_recorded_once_through_a_restart_of_each_part(devnet, tmp_path) -> None:
+    restart_everything(devnet, tmp_path, 0, "3.1.1")
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1800)
+def test_every_reading_is_recorded_once_through_ten_minutes_of_restarts(tmp_path) -> None:
+    seconds = float(os.environ.get("TWINLEDGER_RESTART_SECONDS", "600"))
+    with running_devnet(tmp_path, 4) as devnet:
+        print(restart_everything(devnet, tmp_path, seconds, "5"))
