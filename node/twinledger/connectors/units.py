@@ -37,14 +37,14 @@ revolutionPerMinute 1 rpm, revolutionPerSecond 60;
 unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm
 """
 _UNITS: Final = [
-    (kind, *unit.split()) for kind, row in enumerate(_TABLE.split(";")) for unit in row.split(",")
+    (kind, unit.split()) for kind, row in enumerate(_TABLE.split(";")) for unit in row.split(",")
 ]
-_SIZES: Final = {name: (kind, Fraction(size)) for kind, name, size, *_ in _UNITS}
+_SIZES: Final = {name: (kind, Fraction(size)) for kind, (name, size, *_) in _UNITS}
 _ZEROS: Final = {"degreeCelsius": Fraction("273.15"), "degreeFahrenheit": Fraction("459.67")}
 """How many of its own degrees a scale begins above absolute zero."""
 _NAMES: Final = {
     **{name: name for units in units_by_type(extended=True).values() for name in units},
-    **{symbol: name for _, name, _, *symbols in _UNITS for symbol in symbols},
+    **{symbol: name for _, (name, _, *symbols) in _UNITS for symbol in symbols},
 }
 
 

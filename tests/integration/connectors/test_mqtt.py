@@ -173,7 +173,7 @@ def test_the_status_names_the_step_that_sends_rejected_readings_again(connector,
 
 def test_a_state_is_retained_and_has_no_private_value(connector, broker, ledger) -> None:
     ledger.twins.create("valve-1", set={"turns": 1})
-    ledger.twins.update("valve-1", set={"code": "secret"}, readers=[GATEWAY])
+    ledger.twins.update("valve-1", set={"code": "secret"}, readers=[f"identity:{GATEWAY}"])
     with Device(broker, "plant/valve-1/state") as device:
         ledger.twins.update("valve-1", increment={"turns": 2}, desired={"open": True})
         while not json.loads(device.receive().payload)["desired"]:
@@ -277,7 +277,7 @@ def restart_everything(devnet: Devnet, folder: Path, seconds: float, version: st
                 nodes = devnet.layout.nodes
                 victims = chance.sample(nodes, chance.randint(1, len(nodes)))
                 for node in victims:
-                    asyncio.run(devnet.kill(node.node_id))
+                    asyncio.run(devnet.kill(node.name))
                 asyncio.run(devnet.up())
         sensors.done.set()
         sensors.join()

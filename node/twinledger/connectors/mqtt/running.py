@@ -113,7 +113,7 @@ class _Connector:
     async def _subscribe(self, session: Session) -> None:
         """Subscribes to the filters of the settings, and ends those of earlier settings."""
         outbox, wanted = self._outbox, self._settings.filters
-        earlier: list[str] = json.loads(outbox.mark(_SUBSCRIBED) or "[]")
+        earlier: list[str] = json.loads(str(outbox.mark(_SUBSCRIBED) or "[]"))
         if earlier and not session.resumed:
             outbox.problems.report("the session", LedgerError(Code.BROKER_FORGOT))
         for topic_filter in sorted({*earlier} - {*wanted}):

@@ -152,7 +152,7 @@ class Settings(Section):
 
     ledger: LedgerSection
     broker: BrokerSection
-    outbox: OutboxSection = Field(default={}, validate_default=True)  # type: ignore[assignment]
+    outbox: OutboxSection = Field(default={}, validate_default=True)
     metrics: MetricsSection = MetricsSection()
     readings: tuple[ReadingMapping, ...] = Field(default=(), max_length=1000)
     publish: tuple[Publication, ...] = Field(default=(), max_length=16)

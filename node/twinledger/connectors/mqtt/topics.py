@@ -33,7 +33,7 @@ class Pattern:
 
     def match(self, topic: str) -> dict[str, str] | None:
         """Returns the named parts of a topic, or None if it does not match."""
-        levels, parts = topic.split("/"), {}
+        levels, parts = topic.split("/"), dict[str, str]()
         own_levels = self.text.split("/")
         if topic.startswith("$") and own_levels[0] != levels[0]:
             return None  # MQTT 5, section 4.7.2
