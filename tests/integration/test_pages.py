@@ -34,6 +34,7 @@ GUIDES = [
         "commands.md",
         "graphs.md",
         "models.md",
+        "predictions.md",
         "privacy.md",
         "proofs.md",
         "rest.md",

@@ -28,6 +28,13 @@ COMMANDS = {
     "rule": LazyCommand(
         f"{_HERE}.rules.group", "rule", "client", "Agree on rules that act by themselves.", _USING
     ),
+    "prediction": LazyCommand(
+        f"{_HERE}.mirror.predictions",
+        "prediction",
+        "mirror",
+        "Compare forecasts and anomaly scores with what happened.",
+        _USING,
+    ),
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),

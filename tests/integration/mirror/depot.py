@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from twinledger.client import Identity, Ledger, connect
+from twinledger.client import Identity, Ledger, ModelHash, connect
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
@@ -86,6 +86,7 @@ async def _fill(layout: Layout) -> Depot:
         await ledger.models.add(_MODEL)
         await _create(ledger, start_us)
         hostile = await _add_hostile(ledger)
+        await _add_predictions(ledger, start_us)
         cause = await _add_boiler(ledger, start_us)
         await _add_safe(ledger)
         change = ChangeRules((("admit_member_percent", 75),))
@@ -122,6 +123,23 @@ async def _add_safe(ledger: Ledger) -> None:
             await content.stage_file("safe-1", raw, name=name, readers=readers)
             for name, raw in files.items()
         ],
+    )
+
+
+async def _add_predictions(ledger: Ledger, start_us: int) -> None:
+    """Adds a tank with a forecast and an anomaly score."""
+    await ledger.submit(op.create_twin("tank-1"), op.record("tank-1", {"level": [(start_us, 4.0)]}))
+    points = [(start_us, 4.0), (start_us + HOUR_US, 7.0)]
+    terms: dict[str, Any] = {
+        "model": ModelHash.of(MARKUP, b""),
+        "inputs": [],
+        "assumptions": MARKUP,
+    }
+    await ledger.predictions.forecast("seer", "tank-1", "level", points, **terms)
+    terms |= {"threshold": 5, "events": "burst", "horizon_seconds": 7200}
+    await ledger.predictions.anomaly("watch", "tank-1", "level", points, **terms)
+    await ledger.twins.record(
+        "tank-1", {"level": [(start_us + HOUR_US, 8.0)], "burst": [(start_us + 2 * HOUR_US, 1)]}
     )
 
 

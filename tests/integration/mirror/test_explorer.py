@@ -115,6 +115,19 @@ def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
         assert not scrolls_sideways(page), path
 
 
+def test_a_target_and_its_predictor_show_how_the_predictions_did(site, page):
+    page.set_viewport_size(PHONE)
+    site.open(page, "/twins/tank-1")
+    for text in ("75%less error", "Hindsight. 1 point not counted", MARKUP, "measured"):
+        expect(card(page, "Forecast of level")).to_contain_text(text)
+    expect(card(page, "Anomaly score of level")).to_contain_text("1 of 1events announced1 hour")
+    assert page.locator("main img, main script, main b, main .alarm").count() == 0
+    assert not scrolls_sideways(page)
+    card(page, "Forecast of level").get_by_role("link", name="seer").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("seer")
+    expect(card(page, "Forecast of level")).to_contain_text("75%")
+
+
 def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_exist(site, page):
     page.set_viewport_size(PHONE)
     site.open(page, "/twins/safe-1")

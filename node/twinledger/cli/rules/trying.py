@@ -1,40 +1,29 @@
 """`twinledger rule try`: replays history in a mirror's database, and shows what a rule would do."""
 
 import re
-import time
-from contextlib import closing
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
+from twinledger.cli.mirror.asking import mirror_answers
+from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
-from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json, print_warnings
+from twinledger.cli.shell.output import print_json
 from twinledger.client.rules import read_rule_file
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
-from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.position import read_position
-from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.reading.rules import RuleInput
-from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import Trial, Verdict
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import InvalidRule
 
-_NODE_SECONDS_MAX: Final = 5.0
-_POLL_SECONDS: Final = 0.05
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
     Verdict.FIRED: "it would have fired",
@@ -108,13 +97,8 @@ def try_command(
         text, options["member"] = record.text, record.member
     else:
         text = read_rule_file(file)
-    identity = connection.target.identity
-    if identity is None:
-        raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
-    with closing(Database.open(files.database)) as database:
-        _require_mirror(database, connection)
-        print_warnings(_await_mirror(database, files, connection))
-        ask = partial(_ask, database, identity.name, text)
+    with mirror_answers(connection, files) as answer:
+        ask = partial(answer, try_rule, text)
         try:
             trial = ask(**options)
         except InvalidRule as invalid:
@@ -126,41 +110,6 @@ def try_command(
         if trial.unseen_samples:
             singly = ask(**options | {"each_sample": True, "limit": 1})
             click.echo(f"With --each-sample: {_total(singly)}")
-
-
-def _require_mirror(database: Database, connection: Connection) -> None:
-    try:
-        require_mirror(database, connection.target.trusted.chain_id)
-    except LedgerError as error:
-        if error.code is not Code.CONFIG_INVALID:
-            raise
-        advice = "name your member's mirror with --dir or --database"
-        if devnet := connection.target.devnet:
-            advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts one"
-        raise LedgerError(error.code, f"{error.detail}; {advice}") from None
-
-
-def _ask(database: Database, identity: str, text: str, **options: Any) -> Trial:
-    with database.reading(None) as snapshot:  # a trial limits its own work
-        return try_rule(View.open(snapshot, identity, time.time_ns() // 1_000), text, **options)
-
-
-def _await_mirror(database: Database, files: Files, connection: Connection) -> list[str]:
-    """Waits until a running mirror has what the nodes have now. Returns warnings if it has not."""
-    seconds = min(connection.timeout_seconds, _NODE_SECONDS_MAX)
-    try:
-        height = replace(connection, timeout_seconds=seconds).run(lambda ledger: ledger.catch_up())
-    except LedgerError as error:
-        return [f"the mirror may lack the newest blocks. {error.summary}"]
-    deadline = time.monotonic() + connection.timeout_seconds
-    while True:
-        with database.reading() as snapshot:
-            reached = read_position(snapshot).height or 0
-        if reached >= height:
-            return []
-        if read_running(files.folder) is None or time.monotonic() > deadline:
-            return [f"the mirror has {reached:,} of the ledger's {height:,} blocks."]
-        time.sleep(_POLL_SECONDS)
 
 
 def _print(trial: Trial) -> None:

@@ -9,7 +9,13 @@ from nicegui import background_tasks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import firings, sentences, twin_cards, twin_contents
+from twinledger.mirror.explorer.pages import (
+    firings,
+    sentences,
+    twin_cards,
+    twin_contents,
+    twin_predictions,
+)
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -62,6 +68,8 @@ async def show(visit: Visit) -> None:
     _heading(visit, newest, certified)
     page = _TwinPage(visit, newest, span)
     await page.move()
+    await page.predictions.reload()
+    visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
     visit.follow(page.keep_up)
 
 
@@ -89,6 +97,8 @@ class _TwinPage:
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:
+                predictions = partial(visit.ask, twin_predictions.of_twin, self._id)
+                self.predictions = Region("predictions", predictions, twin_predictions.cards)
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
                 with elements.card("History", "times in UTC") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")

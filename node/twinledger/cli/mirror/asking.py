@@ -1,0 +1,71 @@
+"""Asks a mirror's database from the command line, with the rights of the user's identity."""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from twinledger.cli.mirror.options import Files, require_mirror
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.output import print_warnings
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.reading.view import View
+
+_NODE_SECONDS_MAX: Final = 5.0
+_POLL_SECONDS: Final = 0.05
+
+
+@contextmanager
+def mirror_answers(connection: Connection, files: Files) -> Iterator[Callable[..., Any]]:
+    """Waits for the mirror to catch up, and yields a function that asks it, like `Mirror.ask`."""
+    identity = connection.target.identity
+    if identity is None:
+        raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
+    with closing(Database.open(files.database)) as database:
+        _require_mirror(database, connection)
+        print_warnings(_await_mirror(database, files, connection))
+        yield partial(_ask, database, identity.name)
+
+
+def _require_mirror(database: Database, connection: Connection) -> None:
+    try:
+        require_mirror(database, connection.target.trusted.chain_id)
+    except LedgerError as error:
+        if error.code is not Code.CONFIG_INVALID:
+            raise
+        advice = "name your member's mirror with --dir or --database"
+        if devnet := connection.target.devnet:
+            advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts one"
+        raise LedgerError(error.code, f"{error.detail}; {advice}") from None
+
+
+def _ask(
+    database: Database, identity: str, question: Callable[..., Any], /, *args: Any, **options: Any
+) -> Any:
+    with database.reading(None) as snapshot:  # these questions limit their own work
+        return question(View.open(snapshot, identity, time.time_ns() // 1_000), *args, **options)
+
+
+def _await_mirror(database: Database, files: Files, connection: Connection) -> list[str]:
+    """Waits until a running mirror has what the nodes have now. Returns warnings if it has not."""
+    seconds = min(connection.timeout_seconds, _NODE_SECONDS_MAX)
+    try:
+        height = replace(connection, timeout_seconds=seconds).run(lambda ledger: ledger.catch_up())
+    except LedgerError as error:
+        return [f"the mirror may lack the newest blocks. {error.summary}"]
+    deadline = time.monotonic() + connection.timeout_seconds
+    while True:
+        with database.reading() as snapshot:
+            reached = read_position(snapshot).height or 0
+        if reached >= height:
+            return []
+        if read_running(files.folder) is None or time.monotonic() > deadline:
+            return [f"the mirror has {reached:,} of the ledger's {height:,} blocks."]
+        time.sleep(_POLL_SECONDS)

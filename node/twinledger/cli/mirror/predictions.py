@@ -1,0 +1,114 @@
+"""`twinledger prediction`: lists and scores predictions from a mirror's database."""
+
+from collections import Counter
+from datetime import timedelta
+
+import click
+
+from twinledger.cli.mirror.asking import mirror_answers
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_warnings
+from twinledger.ledger.untrusted import printable
+from twinledger.mirror.predictions import questions
+from twinledger.mirror.predictions.answers import Scorecard
+
+
+@click.group(
+    cls=ExampledGroup,
+    example="""
+twinledger prediction list tank-1 --devnet D
+twinledger prediction score tank-1.level --devnet D
+""",
+)
+def prediction() -> None:
+    """Compares forecasts and anomaly scores with what happened.
+
+    It reads the database of your member's mirror with your identity's rights. Programs record
+    predictions; docs/predictions.md says how.
+    """
+
+
+@prediction.command(
+    "list", cls=ExampledCommand, example="twinledger prediction list tank-1 --devnet D"
+)
+@click.argument("twin_id", metavar="TWIN")
+@mirror_options
+@json_option
+def list_predictors(twin_id: str, connection: Connection, files: Files, as_json: bool) -> None:
+    """Lists the twins that hold predictions about a twin."""
+    with mirror_answers(connection, files) as ask:
+        answer = ask(questions.predictors, twin_id)
+    if as_json:
+        print_json(answer)
+    else:
+        click.echo("\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read.")
+
+
+@prediction.command(
+    cls=ExampledCommand, example="twinledger prediction score tank-1.level --devnet D"
+)
+@click.argument("predictor")
+@click.option(
+    "--limit",
+    type=click.IntRange(1, questions.PREDICTIONS_MAX),
+    default=questions.PREDICTIONS_MAX,
+    show_default=True,
+    metavar="N",
+    help="Score only so many of the newest predictions.",
+)
+@mirror_options
+@json_option
+def score(predictor: str, limit: int, connection: Connection, files: Files, as_json: bool) -> None:
+    """Shows how well a predictor has done.
+
+    Only outcomes that reached the ledger after their prediction count; the others are hindsight.
+    """
+    with mirror_answers(connection, files) as ask:
+        card = ask(questions.score, predictor, limit=limit)
+    if as_json:
+        print_json(card)
+        return
+    print_fields([*_sources(card), *(_figures(card) if card.readable else ())])
+    warnings = {
+        "you may not read what happened, so nothing is compared.": not card.readable,
+        f"{card.skipped:,} left out: with other terms, or not valid.": card.skipped,
+        "older predictions, or samples of pruned blocks, are left out.": not card.complete,
+    }
+    print_warnings(text for text, applies in warnings.items() if applies)
+
+
+def _sources(card: Scorecard) -> list[tuple[str, str]]:
+    newest, target = card.predictions[0], card.target
+    checks = Counter(each.input_check for each in card.predictions)
+    return [
+        (target.kind.value, f"{target.series} of {target.twin_id}, by {card.owner}"),
+        ("predictions", f"{len(card.predictions):,}, the newest in block {newest.height}"),
+        ("model", f"{printable(newest.model.name)}, {newest.model.sha256.hex()}"),
+        *([("assumes", printable(newest.assumptions))] if newest.assumptions else []),
+        ("input", ", ".join(f"{check} ({count:,})" for check, count in sorted(checks.items()))),
+        ("window", str(timedelta(microseconds=target.window_us))),
+    ]
+
+
+def _figures(card: Scorecard) -> list[tuple[str, object]]:
+    figures: list[tuple[str, object]] = []
+    if forecast := card.forecast:
+        figures += [
+            (name, getattr(forecast, name)) for name in ("compared", "hindsight", "waiting")
+        ]
+        for name in ("mae", "rmse", "bias", "skill"):
+            figure = getattr(forecast, name)
+            figures.append((name, None if figure is None else f"{figure:.4g}"))
+    if anomaly := card.anomaly:
+        lead_us = anomaly.mean_lead_us
+        figures += [(name, getattr(anomaly, name)) for name in ("caught", "missed", "hindsight")]
+        figures += [
+            ("mean lead", None if lead_us is None else timedelta(seconds=lead_us // 1_000_000)),
+            ("alarms", len(anomaly.alarms_us)),
+            ("false alarms", anomaly.false_alarms),
+            ("waiting", anomaly.waiting),
+        ]
+    return figures

@@ -1,0 +1,71 @@
+"""Scores, against figures worked out by hand."""
+
+import math
+
+import pytest
+
+from tests.unit.predictions.samples import anomaly, forecast
+from twinledger.predictions.scoring import (
+    ForecastScore,
+    Recorded,
+    ScoredEvent,
+    compare,
+    score_anomalies,
+    score_forecasts,
+)
+
+
+def readings(numbers: dict[int, float], height: int = 9) -> list[Recorded]:
+    return [Recorded(time_us, number, height) for time_us, number in numbers.items()]
+
+
+def test_a_forecast_is_scored_only_on_readings_that_the_ledger_did_not_have():
+    predicted = forecast({5: 0.0, 10: 10.0, 20: 13.0, 30: 11.0, 40: 0.0})
+    points = compare(predicted, Recorded(10, 10.0, 1), readings({10: 10.0, 20: 12.0, 30: 14.0}))
+    assert score_forecasts([*points]) == ForecastScore(
+        2, 2, 1, mae=2.0, rmse=pytest.approx(math.sqrt(5)), bias=-1.0, skill=pytest.approx(1 / 3)
+    )
+
+
+def test_a_point_gets_the_nearest_reading_in_its_window_and_a_repeat_does_not_replace_it():
+    series = [Recorded(8, 1.0, 5), Recorded(8, 7.0, 6), *readings({13: 2.0, 24: 3.0})]
+    points = compare(forecast({10: 0.0, 12: 0.0, 20: 0.0}, window_us=3), None, series)
+    assert [each.actual for each in points] == [1.0, 2.0, None]
+
+
+def test_a_window_cannot_turn_a_known_reading_into_the_outcome_of_a_later_point():
+    known = Recorded(8, 1.0, 1)
+    (point,) = compare(forecast({10: 1.0}, window_us=3), known, [known])
+    assert point.hindsight
+
+
+@pytest.mark.parametrize("baseline", [None, 0.0, 1e-300])
+def test_extreme_numbers_give_finite_errors_and_no_skill_without_a_measurable_baseline(baseline):
+    newest = None if baseline is None else Recorded(0, baseline, 1)
+    score = score_forecasts([*compare(forecast({5: 1e280}), newest, readings({5: 0.0}))])
+    assert (score.rmse, score.skill) == (1e280, None)
+
+
+def test_events_are_caught_missed_or_hindsight_and_alarms_true_false_or_waiting():
+    scores = {12: 0.5, 15: 0.9, 38: 0.4, 50: 0.9, 75: 0.9, 95: 0.9}
+    events = [Recorded(20, 0, 6), Recorded(40, 0, 6), Recorded(70, 0, 6), Recorded(80, 0, 5)]
+    score = score_anomalies([(5, anomaly(scores))], events, 10, until_us=100)
+    assert score.events == (
+        ScoredEvent(20, 8, hindsight=False),
+        ScoredEvent(40, None, hindsight=False),
+        ScoredEvent(80, None, hindsight=True),
+    )
+    assert (score.caught, score.missed, score.hindsight, score.mean_lead_us) == (1, 1, 1, 8)
+    assert (score.alarms_us, score.false_alarms, score.waiting) == ((12, 50, 75, 95), 1, 1)
+
+
+def test_a_high_score_that_is_added_after_the_event_does_not_catch_it_even_if_it_is_repeated():
+    predictions = [(7, anomaly({15: 0.9})), (5, anomaly({15: 0.1}))]
+    score = score_anomalies(predictions, [Recorded(20, 0, 6), Recorded(20, 0, 8)], 10, 100)
+    assert (score.caught, score.missed) == (0, 1)
+
+
+def test_scores_that_are_always_high_are_many_false_alarms():
+    always = anomaly(dict.fromkeys(range(55), 1.0))
+    score = score_anomalies([(5, always)], [Recorded(60, 0, 6)], 10, 100)
+    assert (score.caught, score.false_alarms) == (1, 4)
