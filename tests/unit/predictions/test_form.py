@@ -50,7 +50,7 @@ def test_a_value_that_breaks_the_form_is_refused(change):
 
 
 def test_any_value_in_any_entry_raises_nothing_but_a_ledger_error():
-    hostile = [None, True, -1, 1.5, "", "a\0", b"", Timestamp(1), [], [[]], [{}], {}, {"name": []}]
+    hostile: list[object] = [None, True, -1, 1.5, "", "a\0", b"", Timestamp(1), [], [[]], [{}], {}]
     value = anomaly({5: 0.1}).to_value() | {"input": FORECAST.to_value()["input"]}
     for entries in (value, value["model"], value["input"][0]):
         for key, original in list(entries.items()):

@@ -1,6 +1,7 @@
 """Scores, against figures worked out by hand."""
 
 import math
+from dataclasses import astuple
 
 import pytest
 
@@ -22,9 +23,8 @@ def readings(numbers: dict[int, float], height: int = 9) -> list[Recorded]:
 def test_a_forecast_is_scored_only_on_readings_that_the_ledger_did_not_have():
     predicted = forecast({5: 0.0, 10: 10.0, 20: 13.0, 30: 11.0, 40: 0.0})
     points = compare(predicted, Recorded(10, 10.0, 1), readings({10: 10.0, 20: 12.0, 30: 14.0}))
-    assert score_forecasts([*points]) == ForecastScore(
-        2, 2, 1, mae=2.0, rmse=pytest.approx(math.sqrt(5)), bias=-1.0, skill=pytest.approx(1 / 3)
-    )
+    expected = ForecastScore(2, 2, 1, mae=2.0, rmse=math.sqrt(5), bias=-1.0, skill=1 / 3)
+    assert astuple(score_forecasts([*points])) == pytest.approx(astuple(expected))
 
 
 def test_a_point_gets_the_nearest_reading_in_its_window_and_a_repeat_does_not_replace_it():

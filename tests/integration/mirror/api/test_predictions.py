@@ -10,6 +10,8 @@ from twinledger.cli.root import root
 from twinledger.client import Code, Identity, LedgerError, ModelHash, Profile, Role
 from twinledger.client import operations as op
 from twinledger.client import predictions as sdk
+from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.sending.sender import Sender
 from twinledger.predictions.form import POINTS_MAX
 
 MODEL = ModelHash.of("guess\x1b[2J", b"weights")
@@ -61,10 +63,9 @@ def test_the_commands_list_and_score_and_escape_the_models_name(rig: Rig, predic
 
 def test_an_input_leaves_out_samples_that_arrive_while_it_is_read(rig: Rig, monkeypatch):
     before = rig.write(op.create_twin("p-busy"), op.record("p-busy", {"level": [(DAY_US, 1.0)]}))
-    read_samples = sdk.read_samples
 
     async def overtaken(session, *arguments):
-        await sdk.Sender(session).commit(op.record("p-busy", {"level": [(DAY_US + 1, 2.0)]}), None)
+        await Sender(session).commit(op.record("p-busy", {"level": [(DAY_US + 1, 2.0)]}), None)
         return await read_samples(session, *arguments)
 
     monkeypatch.setattr(sdk, "read_samples", overtaken)
