@@ -30,6 +30,7 @@ from twinledger.devnet.layout import Layout
 GUIDES = [
     DOCS / name
     for name in (
+        "aas.md",
         "cli.md",
         "commands.md",
         "graphs.md",

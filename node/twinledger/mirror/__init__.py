@@ -5,5 +5,5 @@ question to it can slow consensus down (decision 0041).
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `web` (who is
-asking), then `api`, `explorer`, `tiles` and `metrics`. `running` puts them together.
+asking), then `api`, `aas`, `explorer`, `tiles` and `metrics`. `running` puts them together.
 """

@@ -14,6 +14,7 @@ from fastapi.responses import PlainTextResponse
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror import explorer, tiles
+from twinledger.mirror.aas import routes as aas
 from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
@@ -40,6 +41,7 @@ def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
         return PlainTextResponse("ok\n")
 
     app.include_router(routes.router)
+    app.include_router(aas.router)
     app.include_router(tiles.router)
     explorer.mount(app)
     return app

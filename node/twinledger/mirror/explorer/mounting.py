@@ -62,7 +62,9 @@ class _ForBrowsers(Mount):
 
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         path = scope["path"]
-        is_page = scope.get("method") == "GET" and not path.startswith(("/api/", "/tiles/"))
+        is_page = scope.get("method") == "GET" and not path.startswith(
+            ("/aas/", "/api/", "/tiles/")
+        )
         if is_page or path.startswith("/_nicegui"):
             return super().matches(scope)
         return Match.NONE, {}

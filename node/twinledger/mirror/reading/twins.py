@@ -21,7 +21,7 @@ from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
-__all__ = ["COLUMNS_MAX", "POINTS_MAX", "count", "get", "page", "values_at"]
+__all__ = ["COLUMNS_MAX", "POINTS_MAX", "count", "following", "get", "page", "values_at"]
 
 COLUMNS_MAX: Final = 20
 POINTS_MAX: Final = 20_000
@@ -61,6 +61,13 @@ def page(
     if not listed and after is None:
         refuse_short_model_name(view, where)
     return paging.page([*_listed(paging.view, [each.twin_id for each in listed], keys)], last)
+
+
+def following(view: View, where: Filter, after_id: str, limit: int) -> list[ListedTwin]:
+    """Returns the first twins whose ids follow a text, for a list with cursors of its own."""
+    start = sorting.Position(sorting.Stage.OTHERS, 0.0, "", after_id)
+    positions = sorting.following(view, where, "id", start, limit)
+    return [*_listed(view, [each.twin_id for each in positions], {})]
 
 
 def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:

@@ -1,6 +1,7 @@
 """Turns every failure into one kind of answer: a status, and JSON with code, message and next step.
 
 A route only raises `LedgerError`. The status follows from the error's entry in the catalogue.
+Below /aas the same three stand in the `Result` that clients of that standard expect.
 """
 
 from dataclasses import asdict, dataclass
@@ -16,6 +17,8 @@ from starlette.responses import JSONResponse, Response
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+
+AAS_PREFIX: Final = "/aas/"
 
 _BY_GRPC_STATUS: Final = {
     entry.INVALID: HTTPStatus.BAD_REQUEST,
@@ -82,12 +85,21 @@ def retry_header(error: LedgerError) -> dict[str, str]:
     return {"Retry-After": str(max(1, -(-error.retry_after_us // 1_000_000)))}
 
 
-def error_response(error: LedgerError) -> Response:
-    """Returns the answer that reports an error."""
+def _body_at(path: str, error: LedgerError) -> object:
+    body = body_of(error)
+    if not path.startswith(AAS_PREFIX):
+        return body
+    texts = {"Error": body["message"], "Info": body["next_step"]}
+    messages = [{"code": body["code"], "messageType": k, "text": text} for k, text in texts.items()]
+    return {"messages": messages}
+
+
+def error_response(error: LedgerError, path: str = "") -> Response:
+    """Returns the answer that reports an error to a request for a path."""
     status, headers = status_of(error), retry_header(error)
     if status is HTTPStatus.UNAUTHORIZED:
         headers["WWW-Authenticate"] = _CHALLENGE
-    return JSONResponse(body_of(error), status, headers)
+    return JSONResponse(_body_at(path, error), status, headers)
 
 
 def answer_errors(app: FastAPI) -> None:
@@ -97,8 +109,8 @@ def answer_errors(app: FastAPI) -> None:
     app.exception_handler(HTTPException)(_not_routed)
 
 
-async def _refused(_request: HTTPConnection, error: LedgerError) -> Response:
-    return error_response(error)
+async def _refused(request: HTTPConnection, error: LedgerError) -> Response:
+    return error_response(error, request.scope["path"])
 
 
 async def _invalid(_request: HTTPConnection, error: RequestValidationError) -> Response:
@@ -110,15 +122,16 @@ async def _invalid(_request: HTTPConnection, error: RequestValidationError) -> R
 
 
 async def _not_routed(request: HTTPConnection, error: HTTPException) -> Response:
+    path = request.scope["path"]
     if isinstance(error.__cause__, LedgerError):  # FastAPI wraps what reading a body raises
-        return error_response(error.__cause__)
+        return error_response(error.__cause__, path)
     if error.status_code == HTTPStatus.NOT_FOUND:
-        return error_response(LedgerError(Code.URL_NOT_FOUND))
+        return error_response(LedgerError(Code.URL_NOT_FOUND), path)
     detail = error.detail
     if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
         detail = (
             f"this address takes no {request.scope['method']}; to change anything, post a signed"
             " transaction (docs/rest.md)"
         )
-    body = body_of(LedgerError(Code.BAD_REQUEST, detail))
+    body = _body_at(path, LedgerError(Code.BAD_REQUEST, detail))
     return JSONResponse(body, error.status_code, error.headers)

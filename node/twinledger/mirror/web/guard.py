@@ -154,7 +154,8 @@ class _Answer:
             logger.warning("cut off the answer to %s: %s", excerpt(self._scope["path"]), error.code)
             hang_up(self._scope)
         elif self._scope["type"] == "http":
-            await error_response(error)(self._scope, self._receive, self.send)
+            response = error_response(error, self._scope["path"])
+            await response(self._scope, self._receive, self.send)
         else:
             await self._send({"type": "websocket.close"})  # before its acceptance that means 403
 

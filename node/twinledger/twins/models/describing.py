@@ -47,16 +47,22 @@ class Part(NamedTuple):
             return ", ".join(texts)
         return self._schema(self._quantity.schema, nested=False)
 
-    def unit(self, keys: Sequence[str] = ()) -> str:
+    def unit(self, keys: Sequence[str | int] = ()) -> str:
         """Returns the unit of its values, or of a field or entry inside them; empty if none."""
+        unit = self.quantity_at(keys).unit
+        return unit and _word(unit)
+
+    def quantity_at(self, keys: Sequence[str | int]) -> model_pb2.Quantity:
+        """Returns the schema and unit at some keys and indexes in its values; empty if none."""
         quantity = self._quantity
         for key in keys:
             if not quantity.schema.HasField("complex"):
-                return ""
+                return model_pb2.Quantity()
             schema = self.model.schemas[quantity.schema.complex]
             fields = (each.quantity for each in schema.object.fields if each.name == key)
-            quantity = next(fields, schema.map)
-        return quantity.unit and _word(quantity.unit)
+            item = model_pb2.Quantity(schema=schema.array)
+            quantity = item if isinstance(key, int) else next(fields, schema.map)
+        return quantity
 
     @property
     def _quantity(self) -> model_pb2.Quantity:
@@ -115,11 +121,17 @@ def _inherited(model_id: str, models: Mapping[str, Model], seen: set[str]) -> It
 
 def unit_at(parts: Mapping[str, Part], path: str) -> str:
     """Returns the unit of a twin's property, given its model's parts by path; empty if none."""
+    part, keys = part_at(parts, path)
+    return part.unit(keys) if part else ""
+
+
+def part_at(parts: Mapping[str, Part], path: str) -> tuple[Part | None, tuple[str, ...]]:
+    """Returns the part that defines a twin's path, if any, and the rest of the path."""
     segments = path.split("/")
     for length in (2, 1):  # in a component, or not
         if part := parts.get("/".join(segments[:length])):
-            return part.unit(segments[length:])
-    return ""
+            return part, tuple(segments[length:])
+    return None, ()
 
 
 def label(texts: Sequence[model_pb2.LocalText]) -> str:

@@ -26,6 +26,7 @@ from twinledger.client.blocking.generated import SyncLedger
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.roles import Role
+from twinledger.mirror.aas import routes as aas
 from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
@@ -182,6 +183,7 @@ def _running(
 ) -> Iterator[asyncio.AbstractEventLoop]:
     app = application.create(mirror, settings)
     app.include_router(routes.router)
+    app.include_router(aas.router)
     started: Future[asyncio.AbstractEventLoop] = Future()
     stop = asyncio.Event()
 

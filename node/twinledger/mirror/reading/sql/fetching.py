@@ -171,12 +171,16 @@ class Models(dict[str, Model]):
         """Returns a model's display name; empty if it has none, or is a free label."""
         return describing.plain_label(self[model_id].labels.display_name)
 
-    def words(self, model_id: str, key: str) -> tuple[str, str]:
-        """Returns the unit and the display name of a property or series; each may be empty."""
+    def parts(self, model_id: str) -> Mapping[str, describing.Part]:
+        """Returns all contents of a model by their paths; a free label has none."""
         if model_id not in self._parts:
             parts = describing.all_parts(model_id, self)
             self._parts[model_id] = {part.path: part for part in parts}
-        by_path, path = self._parts[model_id], key.partition("/")[2]
+        return self._parts[model_id]
+
+    def words(self, model_id: str, key: str) -> tuple[str, str]:
+        """Returns the unit and the display name of a property or series; each may be empty."""
+        by_path, path = self.parts(model_id), key.partition("/")[2]
         names = by_path[path].content.labels.display_name if path in by_path else ()
         return describing.unit_at(by_path, path), describing.plain_label(names)
 

@@ -1,0 +1,21 @@
+"""A ledger of its own, which tests only read: the test engine takes the first shell."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.integration.mirror.aas.plant import Plant
+from tests.integration.mirror.api.rig import rig_in
+from tests.postgres import empty_database
+
+
+@pytest.fixture(
+    scope="session", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
+)
+def plant(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Plant]:
+    with rig_in(tmp_path_factory.mktemp("aas"), empty_database(request, request.param)) as rig:
+        plant = Plant(rig)
+        plant.fill()
+        yield plant

@@ -1,0 +1,112 @@
+"""No twin makes an invalid document, or an answer without bounds."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aas_test_engines.file import check_json_data
+
+from tests.unit.execution.chain import START_US
+from tests.unit.ledger.refusals import refused
+from tests.unit.mirror.mirrored import Mirrored
+from tests.unit.twins.models.build import model, prop
+from twinledger.client import operations as op
+from twinledger.ledger.canonical import INT_MIN, Timestamp
+from twinledger.ledger.errors import Code
+from twinledger.mirror.aas import repository, shells
+from twinledger.mirror.aas.forms import Content, Form
+from twinledger.mirror.aas.identifiers import unique_id_short
+from twinledger.mirror.aas.repository import Window
+from twinledger.mirror.reading.view import Allowance, View
+
+CLOCK = "dtmi:utility:Clock;1"
+FITTING = {"date": "2026-11-22", "time": "08:30:00Z", "duration": "P1DT2.5S"}
+ONLY_DTDL = {"date": "0000-01-01", "time": "23:59:60", "duration": "P2W"}
+ODD: dict[str, Any] = {
+    "a-b": 1,
+    "a.b": None,
+    unique_id_short("a-b"): "\x00\uffff",
+    "9": {" ": b"", "ü" * 20: [], "\x01": {}},
+    "lists": [[1, 2.5], [1, "a"], [[], {}], [None]],
+    "far": Timestamp(INT_MIN),
+    "tiny": 5e-324,
+    "long": [0] * 1_000,
+}
+
+
+@pytest.fixture(scope="module")
+def mirrored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mirrored]:
+    path: Path = tmp_path_factory.mktemp("aas") / "mirror.sqlite"
+    with Mirrored(path) as mirrored:
+        mirrored.run(op.register_model(model(CLOCK, *(prop(each, each) for each in FITTING))))
+        mirrored.run(
+            op.create_twin("a", model=CLOCK, set=FITTING),
+            op.create_twin("b:1", set=ODD, observed_at=INT_MIN),
+            op.record("b:1", {"s": [(0, 1.0)], "s/below": [(0, 2.0)]}),
+            op.create_twin("c", model=CLOCK, set=ONLY_DTDL),
+        )
+        yield mirrored
+
+
+@pytest.fixture
+def view(mirrored: Mirrored) -> Iterator[View]:
+    with mirrored.database.reading(None) as connection:
+        yield View.open(connection, "utility/admin", START_US)
+
+
+def properties(view: View, content: Content = Content.VALUE) -> list[list[Any]]:
+    """Returns the pages of all twins' submodels `Properties`."""
+    pages: list[list[Any]] = []
+    cursor = None
+    while cursor or not pages:
+        fresh = replace(view, allowance=Allowance(view.allowance.characters))
+        page = repository.submodel_page(fresh, Form(content), Window(9, cursor), "Properties", None)
+        pages.append(page["result"])
+        cursor = page["paging_metadata"].get("cursor")
+    return pages
+
+
+def test_odd_names_and_values_make_a_valid_document_and_none_is_lost(view: View):
+    document = repository.environment(view, [], [], with_concepts=True)
+    result = check_json_data(document)
+    assert result.ok(), "\n".join(result.to_lines())
+    ((_, odd, _),) = properties(view)
+    assert len(odd) == len(ODD)
+    assert odd["long"] == {"contentType": "application/json"}
+    (series,) = document["submodels"][7]["submodelElements"]
+    assert [each["value"] for each in series["value"]] == ["1.0", "2.0"]
+
+
+def test_only_a_time_that_xml_schema_lacks_becomes_a_string(view: View):
+    ((fitting, _, only_dtdl),) = properties(view, Content.NORMAL)
+    assert {each["valueType"] for each in fitting["submodelElements"]} == {
+        f"xs:{name}" for name in FITTING
+    }
+    assert {each["valueType"] for each in only_dtdl["submodelElements"]} == {"xs:string"}
+
+
+@pytest.mark.parametrize("excess", ["elements", "characters"])
+def test_a_twin_that_is_too_large_does_not_hide_the_next(view: View, monkeypatch, excess: str):
+    if excess == "elements":
+        monkeypatch.setattr(shells, "ELEMENTS_MAX", 10)
+    else:
+        view = replace(view, allowance=Allowance(10))
+    first, (notice,), last = properties(view)
+    assert (first, [*notice], last) == ([FITTING], ["ANSWER_TOO_LARGE"], [ONLY_DTDL])
+    with refused(Code.ANSWER_TOO_LARGE):
+        repository.environment(view, [], [], with_concepts=False)
+
+
+@pytest.mark.parametrize("bound", ["SEARCHED_MAX", "READ_MAX", "_ELEMENTS_OF_A_PAGE"])
+def test_a_page_ends_at_each_bound_and_the_next_goes_on(view: View, monkeypatch, bound: str):
+    (whole,) = properties(view)
+    monkeypatch.setattr(repository, bound, 1)
+    assert [page for page in properties(view) if page] == [[each] for each in whole]
+
+
+def test_a_serialization_of_too_many_twins_is_refused_and_not_cut_short(view: View, monkeypatch):
+    monkeypatch.setattr(repository, "READ_MAX", 2)
+    with refused(Code.ANSWER_TOO_LARGE):
+        repository.environment(view, [], [], with_concepts=False)
