@@ -67,7 +67,7 @@ def inflators_of(lot: str, count: int) -> list[str]:
 
 def make_fleet(*, short: bool) -> Fleet:
     """Returns the same fleet every time. A quarter of each lot are spare parts."""
-    letters, size = ("AB", 8) if short else ("ABCDEFGHJK", 32)
+    letters, size = ("AB", 8) if short else ("ABCDEFGHJKLMPQRSTUVW", 16)
     chance = random.Random(21)  # noqa: S311 - no secret
     lots = {f"lot-{letter}": inflators_of(f"lot-{letter}", size) for letter in letters}
     for_line = [each for lot in lots.values() for each in lot[size // 4 :]]

@@ -83,7 +83,7 @@ async def play(stage: Stage) -> Ending:
             Figure("members", members, len(STORY.members) + 1),
             *await remedy_figures(fleet, maker, repaired_at),
         ],
-        view=f"/graph?question=downstream&twin={BAD_LOT}&at={recalled_at}",
+        view=f"/graph?question=downstream&twin={BAD_LOT}&at={verdict['block_time_us']}",
     )
 
 
