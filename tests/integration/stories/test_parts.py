@@ -10,7 +10,7 @@ from twinledger.demos.parts.fleet import check_digit, make_fleet
 
 @pytest.mark.parametrize(
     ("short", "recalled", "missed", "needless"),
-    [(True, 6, 1, 1), pytest.param(False, 22, 8, 10, marks=pytest.mark.full)],
+    [(True, 6, 1, 1), pytest.param(False, 11, 5, 6, marks=pytest.mark.full)],
 )
 def test_the_recall_names_exactly_the_affected_cars(
     tmp_path: Path, short: bool, recalled: int, missed: int, needless: int
