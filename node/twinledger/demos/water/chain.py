@@ -1,19 +1,41 @@
-"""Checks the blocks that a node serves, and reduces them to the parts that are counted.
+"""Reads and checks the blocks that each node serves, and reduces them to what is counted.
 
 The node is not trusted: every header must name its parent's hash, and the transactions and receipts
 must be those that the header commits to.
 """
 
+import asyncio
 from collections.abc import AsyncIterable, AsyncIterator
 
+from twinledger.client import connect
 from twinledger.client.records.chain import Block, body_of
-from twinledger.demos.water.tally import BlockContents
+from twinledger.demos.stage import PATIENCE_SECONDS
+from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks
+from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.trees.merkle import tree_hash
 
 
 class ChainBroken(ValueError):  # noqa: N818 - it says what happened
     """A node served blocks that do not belong to one chain."""
+
+
+async def read_chains(layout: Layout, height: int) -> dict[str, NodeChain]:
+    """Streams all blocks up to a height from every node, and returns the counts by node."""
+
+    async def read_own(node: NodeEntry) -> tuple[str, NodeChain]:
+        # Ask only this node: another node's answer would hide a block that this one lacks.
+        async with connect(
+            node.client_address,
+            profile=layout.profile,
+            identity=layout.identity(),
+            timeout_seconds=PATIENCE_SECONDS,
+            discover=False,
+        ) as ledger:
+            blocks = read_chain(ledger.blocks(0, height), layout.chain_id)
+            return node.name, count_blocks([block async for block in blocks])
+
+    return dict(await asyncio.gather(*map(read_own, layout.nodes)))
 
 
 async def read_chain(blocks: AsyncIterable[Block], chain_id: bytes) -> AsyncIterator[BlockContents]:

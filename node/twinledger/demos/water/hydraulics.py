@@ -1,4 +1,4 @@
-"""Loads Net3, the example network that ships with wntr, and simulates one day with EPANET.
+"""Loads Net3, the example network that ships with wntr, and simulates it with EPANET.
 
 This is the only file that uses wntr. EPANET is the hydraulic solver that water utilities use; wntr
 includes it. Only the developer warnings of wntr and its libraries are hidden from the user.
@@ -6,9 +6,10 @@ includes it. Only the developer warnings of wntr and its libraries are hidden fr
 
 import contextlib
 import logging
+import random
 import tempfile
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -16,11 +17,16 @@ from typing import Any
 from twinledger.demos.water.network import Day, Element, Kind, Link, Network
 
 if find_spec("wntr") is None:
-    # Fail when the demonstration is started, not in the middle of it.
+    # Fail when the story is started, not in the middle of it.
     raise ModuleNotFoundError("No module named 'wntr'", name="wntr")
 
+PIPE = "243"
+"""The pipe that is to be repaired. It lies on the only path to tank 2."""
+CLOSING_HOUR = 8
 STEP_SECONDS = 900
-DAY_SECONDS = 86_400
+
+_LAKE_PUMP_STOPS_HOUR = 15  # as in the network's file
+_DAY_HOURS = 24
 _HOUR_SECONDS = 3_600
 _DECIMALS = 3
 """EPANET reports single precision; more digits would be noise of the conversion to doubles."""
@@ -41,38 +47,94 @@ def _developer_warnings_hidden() -> Iterator[None]:
 
 
 def simulate_net3() -> tuple[Network, Day]:
-    """Loads Net3 and runs EPANET over one day at 15-minute steps: 97 steps of 216 readings."""
+    """Returns Net3 and its day as published, at 15-minute steps: 97 steps of 216 readings."""
+    with _net3() as model:
+        results = _run(model)
+        network = _network(model, results)
+        return network, _day(network, model, results)
+
+
+def network_file() -> bytes:
+    """Returns the file from which EPANET reads the network."""
+    with _net3() as model:
+        return Path(model.name).read_bytes()
+
+
+def day_of_repair(network: Network, reopening_hour: int, surprise: float = 1.0) -> Day:
+    """Returns the day that stands in for reality, with demands that no forecast knows.
+
+    They are made up: 6% above the published ones, give or take 20% for each junction, all times
+    `surprise`.
+    """
+    chance = random.Random(3)  # noqa: S311 - every run has the same day
+    with _net3() as model:
+        for _, junction in model.junctions():
+            for demand in junction.demand_timeseries_list:
+                demand.base_value *= 1 + surprise * chance.uniform(-0.14, 0.26)
+        _switch(model, PIPE, CLOSING_HOUR, "Closed")
+        _switch(model, PIPE, reopening_hour, "Open")
+        return _day(network, model, _run(model))
+
+
+def what_if(network: Network, readings: Mapping[str, float], reopening_hour: int) -> Day:
+    """Returns the rest of the day, from the closing of the pipe on, with the published demands.
+
+    `readings` has the tanks' levels and the pumps' flows at that moment, by twin.
+    """
+    with _net3() as model:
+        model.options.time.pattern_start = CLOSING_HOUR * _HOUR_SECONDS
+        model.options.time.duration -= CLOSING_HOUR * _HOUR_SECONDS
+        for name, tank in model.tanks():
+            tank.init_level = min(readings[f"tank-{name}"], tank.max_level)
+        for name, pump in model.pumps():
+            pump.initial_status = "Open" if readings[f"pump-{name}"] else "Closed"
+        model.get_link("330").initial_status = "Closed" if readings["pump-335"] else "Open"  # bypass
+        model.get_link(PIPE).initial_status = "Closed"
+        # The file's timetable counts from midnight, and this simulation does not.
+        for name, control in list(model.controls()):
+            if "SYSTEM TIME" in str(control):
+                model.remove_control(name)
+        _switch(model, "10", _LAKE_PUMP_STOPS_HOUR - CLOSING_HOUR, "Closed")
+        _switch(model, PIPE, reopening_hour - CLOSING_HOUR, "Open")
+        return _day(network, model, _run(model))
+
+
+@contextlib.contextmanager
+def _net3() -> Iterator[Any]:
     with _developer_warnings_hidden():
         # Imported here because wntr takes seconds to import and warns meanwhile.
         import wntr  # noqa: PLC0415
 
-        path = wntr.library.ModelLibrary().get_filepath("Net3")
-        model = wntr.network.WaterNetworkModel(path)
-        model.options.time.duration = DAY_SECONDS
+        model = wntr.network.WaterNetworkModel(wntr.library.ModelLibrary().get_filepath("Net3"))
+        model.options.time.duration = _DAY_HOURS * _HOUR_SECONDS
         model.options.time.report_timestep = STEP_SECONDS
-        with tempfile.TemporaryDirectory() as folder:
-            simulator = wntr.sim.EpanetSimulator(model)
-            results = simulator.run_sim(file_prefix=str(Path(folder) / "net3"))
-        _turn_flows_forward(model, results)
-        network = _network(model)
-        return network, _day(network, results)
+        yield model
 
 
-def _turn_flows_forward(model: Any, results: Any) -> None:
+def _switch(model: Any, link: str, after_hours: int, status: str) -> None:
+    from wntr.network import LinkStatus, controls  # noqa: PLC0415
+
+    when = controls.SimTimeCondition(model, "=", after_hours * _HOUR_SECONDS)
+    action = controls.ControlAction(model.get_link(link), "status", LinkStatus[status])
+    model.add_control(f"{link} {status}", controls.Control(when, action))
+
+
+def _run(model: Any) -> Any:
+    from wntr.sim import EpanetSimulator  # noqa: PLC0415
+
+    with tempfile.TemporaryDirectory() as folder:
+        return EpanetSimulator(model).run_sim(file_prefix=str(Path(folder) / "net3"))
+
+
+def _network(model: Any, results: Any) -> Network:
     """Points every link in its main flow direction; the file's direction is arbitrary."""
-    flows = results.link["flowrate"]
-    for name, link in model.links():
-        if flows[name].mean() < 0:
-            link.start_node, link.end_node = link.end_node, link.start_node
-            flows[name] = -flows[name]
-
-
-def _network(model: Any) -> Network:
     nodes = {name: _element(node) for name, node in model.nodes()}
-    links = (
-        Link(_element(link), nodes[link.start_node_name], nodes[link.end_node_name])
-        for _, link in model.links()
-    )
+    links = []
+    for name, link in model.links():
+        ends = [nodes[link.start_node_name], nodes[link.end_node_name]]
+        if results.link["flowrate"][name].mean() < 0:
+            ends.reverse()
+        links.append(Link(_element(link), *ends))
     return Network(tuple(nodes.values()), tuple(links))
 
 
@@ -105,7 +167,10 @@ _RESULT = {
 """The table, quantity and factor of each kind's reading in EPANET's results."""
 
 
-def _day(network: Network, results: Any) -> Day:
+def _day(network: Network, model: Any, results: Any) -> Day:
+    for link in network.links:
+        if model.get_link(link.element.name).start_node_name != link.source.name:
+            results.link["flowrate"][link.element.name] *= -1
     columns = [_column(element, results) for element in network.elements]
     return Day(STEP_SECONDS, tuple(zip(*columns, strict=True)))
 

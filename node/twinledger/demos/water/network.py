@@ -81,6 +81,11 @@ class Network:
         """Every node and link, nodes first."""
         return self.nodes + tuple(link.element for link in self.links)
 
+    def series(self, day: "Day", element: Element) -> list[float]:
+        """Returns an element's reading at each step of a day."""
+        column = self.elements.index(element)
+        return [step[column] for step in day.readings]
+
     def feeds(self) -> Iterator[tuple[Element, Element]]:
         """Yields each pair in which one element feeds the other: node to link, link to node."""
         for link in self.links:

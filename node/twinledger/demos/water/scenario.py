@@ -3,7 +3,7 @@
 Pure: it maps the network to operations and their signers. ``delivery`` sends them.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from twinledger.client.operations import (
@@ -97,11 +97,11 @@ def relations(
 
 
 def readings(
-    network: Network, day: Day, gateways: Sequence[Gateway], steps: int, start_us: int
+    network: Network, day: Day, gateways: Sequence[Gateway], steps: Iterable[int], start_us: int
 ) -> Iterator[Reading]:
-    """Yields the readings of the day's first steps in time order, gateway by gateway."""
+    """Yields the readings of these steps, gateway by gateway."""
     columns = {element: column for column, element in enumerate(network.elements)}
-    for step in range(steps):
+    for step in steps:
         values = day.readings[step]
         observed_at_us = start_us + step * day.step_seconds * 1_000_000
         for gateway in gateways:

@@ -59,7 +59,7 @@ def test_a_relationship_is_signed_by_the_owner_of_its_source(world: World) -> No
 
 def test_the_readings_come_in_time_order_and_are_all_there(world: World) -> None:
     network, day, gateways = world
-    sent = list(readings(network, day, gateways, 97, DAY_STARTS_US))
+    sent = list(readings(network, day, gateways, range(97), DAY_STARTS_US))
     assert len(sent) == 97 * len(gateways)
     assert all(early.step <= late.step for early, late in pairwise(sent))
     updates = [each.record for reading in sent for each in reading.operations]
@@ -72,7 +72,7 @@ def test_the_readings_come_in_time_order_and_are_all_there(world: World) -> None
 def test_a_reading_holds_the_value_that_was_simulated(world: World) -> None:
     network, day, gateways = world
     column = [element.twin_id for element in network.elements].index("tank-1")
-    for reading in readings(network, day, gateways, 3, DAY_STARTS_US):
+    for reading in readings(network, day, gateways, range(3), DAY_STARTS_US):
         for each in reading.operations:
             if each.record.twin_id == "tank-1":
                 (batch,) = each.record.batches

@@ -1,0 +1,193 @@
+"""A utility plans a repair with a forecast, and the ledger later says how good the forecast was.
+
+Meanwhile the leading node is killed. The story never touches a node's data or memory: at the end it
+counts what the nodes serve to any member.
+"""
+
+import asyncio
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import pairwise
+from pathlib import Path
+from typing import Final
+
+from twinledger.client import Direction, Identity, Ledger
+from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
+from twinledger.demos.water import hydraulics, scenario
+from twinledger.demos.water.chain import read_chains
+from twinledger.demos.water.delivery import deliver
+from twinledger.demos.water.gateways import MEMBERS, Gateway, assign_gateways
+from twinledger.demos.water.hydraulics import CLOSING_HOUR, PIPE, STEP_SECONDS
+from twinledger.demos.water.network import FEEDS, READING, Day, Element, Kind, Network
+from twinledger.demos.water.tally import tally
+from twinledger.devnet.status import NodeView
+from twinledger.predictions.form import ModelHash
+
+CONTROL_ROOM: Final = "utility/control-room"
+INSPECTOR: Final = "regulator/inspector"
+TANK: Final = "tank-2"
+PREDICTOR: Final = "tank-2-forecast"
+REOPENING_HOURS: Final = (16, 14, 12)
+"""The plans that the control room tries, beginning with the one that the repair crew prefers."""
+RESERVE_M: Final = 1.0
+
+_STEPS_PER_HOUR: Final = 3600 // STEP_SECONDS
+_CLOSING_STEP: Final = CLOSING_HOUR * _STEPS_PER_HOUR
+
+
+@dataclass(frozen=True, slots=True)
+class Waterworks:
+    """The network with its gateways, their keys, and the time at which its day begins."""
+
+    network: Network
+    gateways: Sequence[Gateway]
+    keys: Mapping[str, Identity]
+    start_us: int
+
+    @property
+    def tank(self) -> Element:
+        """The tank behind the pipe."""
+        return next(each for each in self.network.elements if each.twin_id == TANK)
+
+    def time_us(self, step: int) -> int:
+        """Returns the devices' time at a step of the day."""
+        return self.start_us + step * STEP_SECONDS * 1_000_000
+
+    def readings(self, day: Day, steps: Iterable[int]) -> list[scenario.Reading]:
+        """Returns what the gateways report at these steps."""
+        return list(scenario.readings(self.network, day, self.gateways, steps, self.start_us))
+
+
+async def play(stage: Stage) -> Ending:
+    """Plays yesterday; in the short form the gateways report every four hours."""
+    steps = range(0, 24 * _STEPS_PER_HOUR + 1, 4 * _STEPS_PER_HOUR if stage.short else 1)
+    morning = [step for step in steps if step <= _CLOSING_STEP]
+    later = steps[len(morning) :]
+
+    with stage.step("Every element of the network becomes a twin"):
+        works = await _build(stage)
+        ledger = await stage.connect(CONTROL_ROOM)
+
+    with stage.step(f"The gateways sign and send their readings until {CLOSING_HOUR}:00"):
+        day = await asyncio.to_thread(hydraulics.day_of_repair, works.network, max(REOPENING_HOURS))
+        sent = [each async for each in deliver(ledger, works.keys, works.readings(day, morning))]
+
+    with stage.step(f"Pipe {PIPE} needs a repair. What if it is closed now?"):
+        reopening_hour = await _plan_repair(stage, works, ledger, later)
+
+    with stage.step("The day goes on, with demands that the forecast did not know"):
+        day = await asyncio.to_thread(hydraulics.day_of_repair, works.network, reopening_hour)
+        sent_later, crash = await _send_through_crash(stage, works, works.readings(day, later))
+
+    with stage.step("Every block of every node is read back and counted"):
+        counts = await _count(stage, works, sent + sent_later, len(steps))
+
+    with stage.step("The regulator asks the mirror how good the forecast was"):
+        scores = await _score(stage, works, day, later)
+
+    worst = datetime.fromtimestamp(works.time_us(reopening_hour * _STEPS_PER_HOUR) / 1e6, UTC)
+    return Ending([*counts, *crash, *scores], view=f"/map?twin={TANK}&at={worst:%Y-%m-%dT%H:%M:%SZ}")
+
+
+async def _build(stage: Stage) -> Waterworks:
+    """Admits everyone and registers the models; then each member creates and relates its twins."""
+    network, _ = await asyncio.to_thread(hydraulics.simulate_net3)
+    gateways = assign_gateways(network)
+    keys = await stage.admit(scenario.roles(gateways))
+    start_us = scenario.yesterday(time.time_ns() // 1000)
+    ledger = await stage.connect("utility/admin")
+    await ledger.models.add(Path(__file__).with_name("models.json"))
+    for build in (scenario.creations, scenario.relations):
+        for author, operations in build(network, gateways, start_us).items():
+            await ledger.submit(*operations, authors=[keys[author]])
+    stage.say(f"Net3 has {len(network.elements)} elements; {len(gateways)} gateways report them.")
+    return Waterworks(network, gateways, keys, start_us)
+
+
+async def _plan_repair(stage: Stage, works: Waterworks, ledger: Ledger, steps: range) -> int:
+    """Simulates plans from the ledger's readings; records the first safe one, returns its hour."""
+    trace = await ledger.twins.trace(f"pipe-{PIPE}", Direction.DOWNSTREAM, names=[FEEDS])
+    stage.say(f"Behind it lie {', '.join(twin.id for twin in trace.twins if twin.depth)}.")
+    inputs = {
+        each.twin_id: await ledger.predictions.read(
+            each.twin_id, READING[each.kind], works.time_us(_CLOSING_STEP)
+        )
+        for each in works.network.elements
+        if each.kind in {Kind.TANK, Kind.PUMP}
+    }
+    newest = {twin: samples.values[-1] for twin, samples in inputs.items()}
+    for hour in REOPENING_HOURS:
+        simulated = await asyncio.to_thread(hydraulics.what_if, works.network, newest, hour)
+        levels = works.network.series(simulated, works.tank)
+        reserve_m = min(levels) - dict(works.tank.properties)["min_level"]
+        stage.say(f"Closed until {hour}:00, EPANET leaves {TANK} a reserve of {reserve_m:.1f} m.")
+        if reserve_m >= RESERVE_M:
+            break
+    receipt = await ledger.predictions.forecast(
+        PREDICTOR,
+        TANK,
+        READING[Kind.TANK],
+        [(works.time_us(step), levels[step - _CLOSING_STEP]) for step in steps],
+        model=ModelHash.of("EPANET with Net3", hydraulics.network_file()),
+        inputs=[samples.input for samples in inputs.values()],
+        assumptions=f"pipe-{PIPE} is closed from {CLOSING_HOUR}:00 to {hour}:00; usual demands",
+    )
+    stage.say(f"The control room takes this plan. Its forecast is in block {receipt.height}.")
+    return hour
+
+
+async def _send_through_crash(
+    stage: Stage, works: Waterworks, readings: Sequence[scenario.Reading]
+) -> tuple[list[bytes], list[Figure]]:
+    """Sends readings, and kills the leader after a quarter of them; afterwards restarts it."""
+    ledger = await stage.connect(CONTROL_ROOM)
+    sent: list[bytes] = []
+    times: list[float] = []
+    killed, first_term = await _leader(stage)
+    async for transaction in deliver(ledger, works.keys, readings):
+        sent.append(transaction)
+        times.append(time.monotonic())
+        if len(sent) == len(readings) // 4:
+            await stage.devnet.kill(killed.entry.name)
+            stage.say(f"The leading node, {killed.entry.name}, is killed with SIGKILL.")
+    _, last_term = await _leader(stage)
+    stage.say(f"The other three have carried on. {killed.entry.name} is back, and catches up.")
+    pause_seconds = max(late - early for early, late in pairwise(times))
+    return sent, [
+        Figure("another leader was elected", last_term > first_term, expected=True),
+        Figure("longest wait for a receipt", round(pause_seconds, 2), note="seconds"),
+    ]
+
+
+async def _leader(stage: Stage) -> tuple[NodeView, int]:
+    """Starts any node that is down; returns the leader that all follow, and its term."""
+    views = await stage.devnet.up(PATIENCE_SECONDS)
+    terms = ((view, view.status.term) for view in views if view.status and view.leads)
+    return max(terms, key=lambda each: each[1])
+
+
+async def _count(stage: Stage, works: Waterworks, sent: list[bytes], steps: int) -> list[Figure]:
+    """Looks for the acknowledged transactions in the blocks that each node serves."""
+    height = await (await stage.connect(INSPECTOR)).linearize()
+    counted = tally(sent, await read_chains(stage.devnet.layout, height))
+    readings, transactions = steps * len(works.network.elements), steps * len(works.gateways)
+    return [
+        Figure("readings on the ledger", counted.updates, readings),
+        Figure("their transactions", counted.confirmed, transactions, "on all four nodes"),
+        Figure("lost", len(counted.lost), 0),
+        Figure("duplicated", len(counted.duplicated), 0),
+        Figure("all nodes have the same blocks", counted.heads_equal, expected=True),
+    ]
+
+
+async def _score(stage: Stage, works: Waterworks, day: Day, steps: range) -> list[Figure]:
+    """Returns the mirror's verdict on the forecast, and the lowest level that it has."""
+    mirror = await stage.mirror()
+    card = await mirror.get(f"/api/v1/twins/{PREDICTOR}/score", INSPECTOR)
+    print(card)
+    return []
+
+
+STORY: Final = Story("A repair in a water network", MEMBERS, play)
