@@ -88,7 +88,9 @@ def what_if(network: Network, readings: Mapping[str, float], reopening_hour: int
             tank.init_level = min(readings[f"tank-{name}"], tank.max_level)
         for name, pump in model.pumps():
             pump.initial_status = "Open" if readings[f"pump-{name}"] else "Closed"
-        model.get_link("330").initial_status = "Closed" if readings["pump-335"] else "Open"  # bypass
+        model.get_link("330").initial_status = (
+            "Closed" if readings["pump-335"] else "Open"
+        )  # bypass
         model.get_link(PIPE).initial_status = "Closed"
         # The file's timetable counts from midnight, and this simulation does not.
         for name, control in list(model.controls()):

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
+from statistics import fmean
 from typing import Final
 
 from twinledger.client import Direction, Identity, Ledger
@@ -75,20 +76,22 @@ async def play(stage: Stage) -> Ending:
         sent = [each async for each in deliver(ledger, works.keys, works.readings(day, morning))]
 
     with stage.step(f"Pipe {PIPE} needs a repair. What if it is closed now?"):
-        reopening_hour = await _plan_repair(stage, works, ledger, later)
+        hour, forecast = await _plan_repair(stage, works, ledger, later)
 
     with stage.step("The day goes on, with demands that the forecast did not know"):
-        day = await asyncio.to_thread(hydraulics.day_of_repair, works.network, reopening_hour)
+        day = await asyncio.to_thread(hydraulics.day_of_repair, works.network, hour)
         sent_later, crash = await _send_through_crash(stage, works, works.readings(day, later))
 
     with stage.step("Every block of every node is read back and counted"):
         counts = await _count(stage, works, sent + sent_later, len(steps))
 
     with stage.step("The regulator asks the mirror how good the forecast was"):
-        scores = await _score(stage, works, day, later)
+        scores = await _score(stage, forecast, works.network.series(day, works.tank), steps)
 
-    worst = datetime.fromtimestamp(works.time_us(reopening_hour * _STEPS_PER_HOUR) / 1e6, UTC)
-    return Ending([*counts, *crash, *scores], view=f"/map?twin={TANK}&at={worst:%Y-%m-%dT%H:%M:%SZ}")
+    worst = datetime.fromtimestamp(works.time_us(hour * _STEPS_PER_HOUR) / 1e6, UTC)
+    return Ending(
+        [*counts, *crash, *scores], view=f"/map?twin={TANK}&at={worst:%Y-%m-%dT%H:%M:%SZ}"
+    )
 
 
 async def _build(stage: Stage) -> Waterworks:
@@ -106,8 +109,13 @@ async def _build(stage: Stage) -> Waterworks:
     return Waterworks(network, gateways, keys, start_us)
 
 
-async def _plan_repair(stage: Stage, works: Waterworks, ledger: Ledger, steps: range) -> int:
-    """Simulates plans from the ledger's readings; records the first safe one, returns its hour."""
+async def _plan_repair(
+    stage: Stage, works: Waterworks, ledger: Ledger, steps: range
+) -> tuple[int, dict[int, float]]:
+    """Simulates plans from the ledger's readings, and records the first safe one's forecast.
+
+    Returns its hour of reopening, and the tank's level at each of the steps.
+    """
     trace = await ledger.twins.trace(f"pipe-{PIPE}", Direction.DOWNSTREAM, names=[FEEDS])
     stage.say(f"Behind it lie {', '.join(twin.id for twin in trace.twins if twin.depth)}.")
     inputs = {
@@ -125,17 +133,18 @@ async def _plan_repair(stage: Stage, works: Waterworks, ledger: Ledger, steps: r
         stage.say(f"Closed until {hour}:00, EPANET leaves {TANK} a reserve of {reserve_m:.1f} m.")
         if reserve_m >= RESERVE_M:
             break
+    forecast = {step: levels[step - _CLOSING_STEP] for step in steps}
     receipt = await ledger.predictions.forecast(
         PREDICTOR,
         TANK,
         READING[Kind.TANK],
-        [(works.time_us(step), levels[step - _CLOSING_STEP]) for step in steps],
+        [(works.time_us(step), level) for step, level in forecast.items()],
         model=ModelHash.of("EPANET with Net3", hydraulics.network_file()),
         inputs=[samples.input for samples in inputs.values()],
         assumptions=f"pipe-{PIPE} is closed from {CLOSING_HOUR}:00 to {hour}:00; usual demands",
     )
     stage.say(f"The control room takes this plan. Its forecast is in block {receipt.height}.")
-    return hour
+    return hour, forecast
 
 
 async def _send_through_crash(
@@ -182,12 +191,25 @@ async def _count(stage: Stage, works: Waterworks, sent: list[bytes], steps: int)
     ]
 
 
-async def _score(stage: Stage, works: Waterworks, day: Day, steps: range) -> list[Figure]:
-    """Returns the mirror's verdict on the forecast, and the lowest level that it has."""
-    mirror = await stage.mirror()
-    card = await mirror.get(f"/api/v1/twins/{PREDICTOR}/score", INSPECTOR)
-    print(card)
-    return []
+async def _score(
+    stage: Stage, forecast: Mapping[int, float], levels: Sequence[float], steps: range
+) -> list[Figure]:
+    """Returns the mirror's verdict. `forecast` and `levels` serve only to check it."""
+    card = await (await stage.mirror()).get(f"/api/v1/twins/{PREDICTOR}/score", INSPECTOR)
+    score, (prediction,) = card["forecast"], card["predictions"]
+    error_m = fmean(abs(level - levels[step]) for step, level in forecast.items())
+    recorded = await (await stage.connect(INSPECTOR)).predictions.read(TANK, READING[Kind.TANK])
+    foreseen_m = min(level for _, level in card["points"])
+    return [
+        Figure("the forecast's input", prediction["input_check"], "matches", "the ledger"),
+        Figure("levels forecast in advance", score["compared"], len(forecast)),
+        Figure("their mean error", round(score["mae"], 3), round(error_m, 3), "metres"),
+        Figure("skill", round(score["skill"], 2), note='1 is perfect, 0 is "no change"'),
+        Figure("lowest level, forecast", foreseen_m, min(forecast.values()), "metres"),
+        Figure(
+            "lowest level, recorded", min(recorded.values), min(levels[s] for s in steps), "metres"
+        ),
+    ]
 
 
 STORY: Final = Story("A repair in a water network", MEMBERS, play)

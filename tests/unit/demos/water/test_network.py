@@ -7,7 +7,7 @@ from itertools import pairwise
 import networkx as nx
 import pytest
 
-from twinledger.demos.water.hydraulics import simulate_net3
+from twinledger.demos.water.hydraulics import CLOSING_HOUR, day_of_repair, simulate_net3, what_if
 from twinledger.demos.water.network import READING, Day, Kind, Network
 
 COUNTS = {
@@ -110,3 +110,18 @@ def test_the_simulation_says_nothing_to_the_user(capfd: pytest.CaptureFixture[st
         warnings.simplefilter("error")
         simulate_net3()
     assert capfd.readouterr() == ("", "")
+
+
+def test_a_what_if_continues_the_day_exactly_unless_the_demands_differ(
+    net3: tuple[Network, Day],
+) -> None:
+    network, _ = net3
+    usual = day_of_repair(network, 12, surprise=0)
+    step = CLOSING_HOUR * 4
+    twins = (element.twin_id for element in network.elements)
+    forecast = what_if(network, dict(zip(twins, usual.readings[step], strict=True)), 12)
+    levels = column((network, forecast), "tank-2")
+    assert levels == pytest.approx(column((network, usual), "tank-2")[step:], abs=0.01)
+    flows = column((network, forecast), "pipe-243")
+    assert not any(flows[:16])
+    assert flows[16]

@@ -1,0 +1,63 @@
+"""The story `water` on four real nodes: it reports correctly, and detects a loss."""
+
+import json
+from collections.abc import AsyncIterable, AsyncIterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from tests.integration.stories.playing import figures_of
+from twinledger.cli.local.demo import demo
+from twinledger.client.records.chain import Block
+from twinledger.demos.water.chain import read_chain
+from twinledger.demos.water.tally import BlockContents
+
+
+@pytest.mark.parametrize(
+    ("short", "steps", "forecast"),
+    [(True, 7, 4), pytest.param(False, 97, 64, marks=pytest.mark.full)],
+)
+def test_a_day_survives_the_loss_of_the_leader_and_its_forecast_is_scored(
+    tmp_path: Path, short: bool, steps: int, forecast: int
+) -> None:
+    figures = figures_of("water", tmp_path / "D", short=short)
+    assert figures["readings on the ledger"] == steps * 216
+    assert figures["their transactions"] == steps * 56
+    assert (figures["lost"], figures["duplicated"]) == (0, 0)
+    assert figures["another leader was elected"] is True
+    assert figures["levels forecast in advance"] == forecast
+    assert 0 < float(figures["skill"]) < 1
+    assert figures["lowest level, recorded"] == pytest.approx(3.489, abs=0.01)
+
+
+@pytest.mark.full
+def test_hiding_one_acknowledged_transaction_from_the_count_fails_the_story(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One transaction on one node: the other three nodes do not make up for it."""
+    nodes_read = 0
+
+    async def hide_one(
+        blocks: AsyncIterable[Block], chain_id: bytes
+    ) -> AsyncIterator[BlockContents]:
+        nonlocal nodes_read
+        nodes_read += 1
+        hide = nodes_read == 3
+        async for contents in read_chain(blocks, chain_id):
+            if hide and contents.updates:
+                hide = False
+                yield replace(contents, committed=contents.committed[1:])
+            else:
+                yield contents
+
+    monkeypatch.setattr("twinledger.demos.water.chain.read_chain", hide_one)
+    done = CliRunner().invoke(demo, ["water", "--short", "--json", "--dir", str(tmp_path / "D")])
+    assert done.exit_code == 1
+    assert done.stdout, done.stderr
+    summary = json.loads(done.stdout)
+    assert nodes_read == 4
+    assert summary["ok"] is False
+    assert summary["failures"] == ["their transactions: 391 instead of 392", "lost: 1 instead of 0"]
+    assert "The story failed: lost: 1 instead of 0." in done.stderr

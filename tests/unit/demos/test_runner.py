@@ -1,0 +1,40 @@
+"""A story's ending as text and as JSON, and the list of stories."""
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from twinledger import demos
+from twinledger.cli.local.demo import demo
+from twinledger.demos.runner import ending_json, print_ending
+from twinledger.demos.stage import Ending, Figure
+
+GOOD = [Figure("readings", 20_952, 20_952, "[of all]"), Figure("pause", 0.5, note="seconds")]
+
+
+def test_figures_that_are_as_expected_or_only_reported_do_not_fail() -> None:
+    summary = json.loads(json.dumps(ending_json(Ending(GOOD))))
+    assert (summary["ok"], summary["failures"]) == (True, [])
+    assert [each["value"] for each in summary["figures"]] == [20_952, 0.5]
+
+
+def test_every_figure_that_differs_is_named_even_if_zero_was_expected() -> None:
+    wrong = [Figure("lost", 1, 0), Figure("equal", value=False, expected=True)]
+    summary = ending_json(Ending([*GOOD, *wrong]))
+    assert summary["ok"] is False
+    assert summary["failures"] == ["lost: 1 instead of 0", "equal: False instead of True"]
+
+
+def test_the_table_marks_only_what_was_checked(capsys: pytest.CaptureFixture[str]) -> None:
+    print_ending(Ending([*GOOD, Figure("lost", 1, 0)]))
+    rows = [" ".join(line.split()) for line in capsys.readouterr().out.strip().splitlines()]
+    assert rows == ["readings 20,952 ✓ [of all]", "pause 0.5 seconds", "lost 1 ✗ expected 0"]
+
+
+def test_without_a_name_the_command_lists_every_story_in_the_package() -> None:
+    listed = {each["name"] for each in json.loads(CliRunner().invoke(demo, ["--json"]).stdout)}
+    folders = {file.parent.name for file in Path(demos.__file__).parent.glob("*/story.py")}
+    assert "water" in folders
+    assert listed == folders
