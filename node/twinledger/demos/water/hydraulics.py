@@ -21,7 +21,7 @@ if find_spec("wntr") is None:
     raise ModuleNotFoundError("No module named 'wntr'", name="wntr")
 
 PIPE = "243"
-"""The pipe that is to be repaired. It lies on the only path to tank 2."""
+"""The pipe that is to be repaired. While it is closed, nothing refills tank 2."""
 CLOSING_HOUR = 8
 STEP_SECONDS = 900
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Final
 
-from twinledger.client import Direction, Identity, Ledger
+from twinledger.client import Direction, Identity, Ledger, ModelHash
 from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
 from twinledger.demos.water import hydraulics, scenario
 from twinledger.demos.water.chain import read_chains
@@ -24,7 +24,6 @@ from twinledger.demos.water.hydraulics import CLOSING_HOUR, PIPE, STEP_SECONDS
 from twinledger.demos.water.network import FEEDS, READING, Day, Element, Kind, Network
 from twinledger.demos.water.tally import tally
 from twinledger.devnet.status import NodeView
-from twinledger.predictions.form import ModelHash
 
 CONTROL_ROOM: Final = "utility/control-room"
 INSPECTOR: Final = "regulator/inspector"
@@ -105,6 +104,9 @@ async def _build(stage: Stage) -> Waterworks:
     for build in (scenario.creations, scenario.relations):
         for author, operations in build(network, gateways, start_us).items():
             await ledger.submit(*operations, authors=[keys[author]])
+    workshop = await stage.connect("maintenance/workshop")
+    for pump in (each for each in network.elements if each.kind is Kind.PUMP):
+        await workshop.access.grant(pump.twin_id, "member:utility", "read")
     stage.say(f"Net3 has {len(network.elements)} elements; {len(gateways)} gateways report them.")
     return Waterworks(network, gateways, keys, start_us)
 
@@ -116,8 +118,11 @@ async def _plan_repair(
 
     Returns its hour of reopening, and the tank's level at each of the steps.
     """
-    trace = await ledger.twins.trace(f"pipe-{PIPE}", Direction.DOWNSTREAM, names=[FEEDS])
-    stage.say(f"Behind it lie {', '.join(twin.id for twin in trace.twins if twin.depth)}.")
+    trace = await ledger.twins.trace(
+        f"pipe-{PIPE}", Direction.DOWNSTREAM, max_depth=100, names=[FEEDS]
+    )
+    junctions = sum(twin.id.startswith("junction-") for twin in trace.twins)
+    stage.say(f"{junctions} junctions lie downstream. They would live on the water in {TANK}.")
     inputs = {
         each.twin_id: await ledger.predictions.read(
             each.twin_id, READING[each.kind], works.time_us(_CLOSING_STEP)
