@@ -14,7 +14,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Final
 
-from twinledger.client import Direction, Identity, Ledger, ModelHash
+from twinledger.client import Direction, Identity, Ledger, ModelHash, Permission
 from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
 from twinledger.demos.water import hydraulics, scenario
 from twinledger.demos.water.chain import read_chains
@@ -104,9 +104,9 @@ async def _build(stage: Stage) -> Waterworks:
     for build in (scenario.creations, scenario.relations):
         for author, operations in build(network, gateways, start_us).items():
             await ledger.submit(*operations, authors=[keys[author]])
-    workshop = await stage.connect("maintenance/workshop")
+    maintenance = await stage.connect("maintenance/admin")
     for pump in (each for each in network.elements if each.kind is Kind.PUMP):
-        await workshop.access.grant(pump.twin_id, "member:utility", "read")
+        await maintenance.access.grant(pump.twin_id, "member:utility", [Permission.READ])
     stage.say(f"Net3 has {len(network.elements)} elements; {len(gateways)} gateways report them.")
     return Waterworks(network, gateways, keys, start_us)
 
