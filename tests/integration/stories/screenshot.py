@@ -23,6 +23,9 @@ from twinledger.rule_text import parse_rule
 HEIGHTS: dict[str, int] = {"parts": 1060, "patient": 1100}
 """The height in pixels of each story's picture that needs more than a laptop's screen."""
 
+MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
+"""Further pictures of a story: the page for each file's name."""
+
 _BYTES_MAX = 150_000
 _QUARTER_HOUR_US = 900_000_000
 _MACHINE = {
@@ -62,8 +65,9 @@ def photograph_story(name: str, folder: Path) -> None:
     story = load_story(name)
     with played(story, folder, short=False, quiet=False, explore=True) as (devnet, ending):
         print_ending(ending)
-        height = HEIGHTS.get(name, LAPTOP["height"])
-        photograph(f"{devnet.mirror.url()}{ending.view}", Path(f"docs/stories/{name}.png"), height)
+        for picture, view in ({name: ending.view} | MORE_VIEWS.get(name, {})).items():
+            height = HEIGHTS.get(picture, LAPTOP["height"])
+            photograph(f"{devnet.mirror.url()}{view}", Path(f"docs/stories/{picture}.png"), height)
 
 
 def cool_a_machine(layout: Layout) -> int:

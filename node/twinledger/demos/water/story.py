@@ -22,7 +22,7 @@ from twinledger.demos.water.delivery import deliver
 from twinledger.demos.water.gateways import MEMBERS, Gateway, assign_gateways
 from twinledger.demos.water.hydraulics import CLOSING_HOUR, PIPE, STEP_SECONDS
 from twinledger.demos.water.network import FEEDS, READING, Day, Element, Kind, Network
-from twinledger.demos.water.tally import tally
+from twinledger.demos.water.tally import Tally, tally
 from twinledger.devnet.status import NodeView
 
 CONTROL_ROOM: Final = "utility/control-room"
@@ -82,7 +82,8 @@ async def play(stage: Stage) -> Ending:
         sent_later, crash = await _send_through_crash(stage, works, works.readings(day, later))
 
     with stage.step("Every block of every node is read back and counted"):
-        counts = await _count(stage, works, sent + sent_later, len(steps))
+        chains = await read_chains(stage.devnet.layout, await ledger.linearize())
+        counts = _counts(works, tally(sent + sent_later, chains), len(steps))
 
     with stage.step("The regulator asks the mirror how good the forecast was"):
         scores = await _score(stage, forecast, works.network.series(day, works.tank), steps)
@@ -122,7 +123,7 @@ async def _plan_repair(
         f"pipe-{PIPE}", Direction.DOWNSTREAM, max_depth=100, names=[FEEDS]
     )
     junctions = sum(twin.id.startswith("junction-") for twin in trace.twins)
-    stage.say(f"{junctions} junctions lie downstream. They would live on the water in {TANK}.")
+    stage.say(f"{junctions} junctions lie downstream. While it is closed, {TANK} drains.")
     inputs = {
         each.twin_id: await ledger.predictions.read(
             each.twin_id, READING[each.kind], works.time_us(_CLOSING_STEP)
@@ -182,10 +183,8 @@ async def _leader(stage: Stage) -> tuple[NodeView, int]:
     return max(terms, key=lambda each: each[1])
 
 
-async def _count(stage: Stage, works: Waterworks, sent: list[bytes], steps: int) -> list[Figure]:
-    """Looks for the acknowledged transactions in the blocks that each node serves."""
-    height = await (await stage.connect(INSPECTOR)).linearize()
-    counted = tally(sent, await read_chains(stage.devnet.layout, height))
+def _counts(works: Waterworks, counted: Tally, steps: int) -> list[Figure]:
+    """Returns what the nodes' blocks hold, beside what the gateways had to report."""
     readings, transactions = steps * len(works.network.elements), steps * len(works.gateways)
     return [
         Figure("readings on the ledger", counted.updates, readings),
@@ -209,7 +208,7 @@ async def _score(
         Figure("the forecast's input", prediction["input_check"], "matches", "the ledger"),
         Figure("levels forecast in advance", score["compared"], len(forecast)),
         Figure("their mean error", round(score["mae"], 3), round(error_m, 3), "metres"),
-        Figure("skill", round(score["skill"], 2), note='1 is perfect, 0 is "no change"'),
+        Figure("skill", round(score["skill"], 2), note="1 is perfect"),
         Figure("lowest level, forecast", foreseen_m, min(forecast.values()), "metres"),
         Figure(
             "lowest level, recorded", min(recorded.values), min(levels[s] for s in steps), "metres"
