@@ -33,6 +33,7 @@ GUIDES = [
         "aas.md",
         "cli.md",
         "commands.md",
+        "connectors/mqtt.md",
         "graphs.md",
         "models.md",
         "predictions.md",

@@ -80,7 +80,7 @@ class Connector:
             assert self._process is not None
             assert self._process.poll() is None, self.output
             assert time.monotonic() < deadline, f"{self.output}\n{self.status}"
-            time.sleep(0.02)
+            time.sleep(0.05)
 
     def until_printed(self, text: str) -> None:
         self.until(lambda: text in self.output)

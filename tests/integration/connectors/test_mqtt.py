@@ -1,14 +1,15 @@
 """A real broker, the connector's own process and real nodes."""
 
 import asyncio
-import itertools
 import json
 import os
 import random
 import threading
 import time
 import urllib.request
+from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -224,70 +225,65 @@ def test_a_check_finds_a_wrong_unit_and_leaves_the_connector_alone(
 # Restarts. These come last, because they stop the node that the tests above share.
 
 
-class Sensors(threading.Thread):
-    """Publishes without a pause: numbers with their times, and bare values that mostly repeat.
+class Sensors:
+    """Publishes in the background: numbers with their times, and bare values that mostly repeat.
 
     Holding `turn` stops it between two bursts. A device that loses its connection sends some
     messages again, and nobody could tell a bare value that was sent twice from two readings.
     """
 
-    def __init__(self, broker: Mosquitto, twin_id: str, pause_seconds: float) -> None:
-        super().__init__(daemon=True)
-        self.turn, self.done = threading.Lock(), threading.Event()
+    def __init__(self, broker: Mosquitto) -> None:
+        self.turn = threading.Lock()
         self.count = 0
-        self._broker, self._twin_id, self._pause_seconds = broker, twin_id, pause_seconds
+        self._broker = broker
 
-    def run(self) -> None:
-        while not self.done.wait(self._pause_seconds):
+    def publish(self, bursts: int) -> None:
+        for _ in range(bursts):
             with self.turn, Device(self._broker) as device:
                 numbers = range(self.count, self.count + 50)
                 dated = [json.dumps({"v": each, "t": START_MS + each}) for each in numbers]
-                device.publish(f"plant/{self._twin_id}/dated", *dated)
-                device.publish(f"plant/{self._twin_id}/bare", *(str(n // 20) for n in numbers))
+                device.publish("plant/restarted/dated", *dated)
+                device.publish("plant/restarted/bare", *(str(each // 20) for each in numbers))
                 self.count = numbers.stop
 
 
 def restart_everything(devnet: Devnet, folder: Path, seconds: float, version: str) -> str:
     """Restarts each part at least once, and compares the ledger with what was published."""
-    chance, twin_id = random.Random(21), "restarted"
+    chance, restarts = random.Random(21), list[str]()
     with admin_of(devnet.layout) as ledger:
-        ledger.twins.create(twin_id)
+        ledger.twins.create("restarted")
     broker = Mosquitto(folder / "broker")
     config = settings_file(folder, devnet.layout, broker, f'version = "{version}"{MAPPINGS}')
-    with broker, Connector(config) as connector:
+    sensors, parts = Sensors(broker), ["broker", "nodes", "connector"]
+    with broker, Connector(config) as connector, ThreadPoolExecutor(1) as background:
         connector.until_printed("Subscribed")
-        sensors = Sensors(broker, twin_id, pause_seconds=0.1 if seconds else 0.3)
-        sensors.start()
         end = time.monotonic() + seconds
-        parts = ["connector", "broker", "node"]
-        for restarts in itertools.count():
-            before = connector.status.accepted  # so that it strikes in the middle of the work
-            connector.until(lambda: connector.status.accepted > before)  # noqa: B023
-            if restarts >= len(parts) and time.monotonic() > end:
-                break
-            part = parts[restarts] if restarts < len(parts) else chance.choice(parts)
-            if part == "connector":
+        while len(restarts) < len(parts) or time.monotonic() < end:
+            before = 2 * sensors.count
+            publishing = background.submit(sensors.publish, 20 if seconds else 2)
+            connector.until(lambda: connector.status.accepted > before)  # noqa: B023 - mid-work
+            restarts.append(chance.choice(parts) if seconds else parts[len(restarts)])
+            if restarts[-1] == "connector":
                 connector.kill()
                 connector.start()
-            elif part == "broker":
+            elif restarts[-1] == "broker":
                 with sensors.turn:
                     broker.stop()
                     broker.start()
             else:
                 nodes = devnet.layout.nodes
-                victims = chance.sample(nodes, chance.randint(1, len(nodes)))
-                for node in victims:
+                for node in chance.sample(nodes, chance.randint(1, len(nodes))):
                     asyncio.run(devnet.kill(node.name))
                 asyncio.run(devnet.up())
-        sensors.done.set()
-        sensors.join()
+            publishing.result()
+        sensors.publish(1)  # whatever the broker sends again comes before this
         connector.until(lambda: connector.status.recorded >= 2 * sensors.count)
         connector.until(lambda: connector.status.waiting == 0)
     with admin_of(devnet.layout) as ledger:
         ledger.linearize()
-        assert values(ledger, twin_id, "dated") == [*range(sensors.count)]
-        assert values(ledger, twin_id, "bare") == [each // 20 for each in range(sensors.count)]
-    return f"{restarts} restarts, {2 * sensors.count} readings, {connector.status.repeats} repeats"
+        assert values(ledger, "restarted", "dated") == [*range(sensors.count)]
+        assert values(ledger, "restarted", "bare") == [each // 20 for each in range(sensors.count)]
+    return f"{Counter(restarts)}, {2 * sensors.count} readings, {connector.status.repeats} repeats"
 
 
 def test_every_reading_is_recorded_once_through_a_restart_of_each_part(devnet, tmp_path) -> None:

@@ -75,20 +75,19 @@ class _Connector:
         self._on_subscribed: Callable[[list[str]], None] | None = on_subscribed
         self._intake = Intake(settings, outbox)
         self._publishers = [Publisher(each, outbox.problems) for each in settings.publish]
-        self._is_connected = False
+        self._session: Session | None = None
         self._pause_seconds = _PAUSE_SECONDS_MIN
 
     async def run(self) -> NoReturn:
         while True:
             try:
                 async with open_session(self._settings.broker) as session:
-                    self._is_connected = True
+                    self._session = session
                     await self._serve(session)
             except LedgerError as error:
                 if error.code not in _BROKER_ERRORS:
                     raise
                 self._outbox.problems.report(_BROKER, error)
-            self._is_connected = False
             await asyncio.sleep(self._pause_seconds)
             self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
 
@@ -159,9 +158,8 @@ class _Connector:
             await asyncio.sleep(_PAUSE_SECONDS_MAX)
 
     def metrics(self) -> Iterator[Metric]:
-        yield GaugeMetricFamily(
-            "twinledger_mqtt_connected", "1 while connected to the broker.", self._is_connected
-        )
+        is_open = self._session is not None and self._session.is_open
+        yield GaugeMetricFamily("twinledger_mqtt_connected", "1 while it has a broker.", is_open)
         published = sum(each.published for each in self._publishers)
         yield CounterMetricFamily("twinledger_mqtt_published", "Messages sent.", published)
         messages = CounterMetricFamily(

@@ -89,6 +89,11 @@ class Session:
         self._timer: asyncio.TimerHandle | None = None
 
     @property
+    def is_open(self) -> bool:
+        """Whether the connection still stands."""
+        return self._descriptor is not None
+
+    @property
     def is_full(self) -> bool:
         """Whether so many messages wait that no more are read."""
         return len(self._inbox) >= WINDOW or self._inbox_bytes >= _INBOX_BYTES_MAX
@@ -288,10 +293,21 @@ def _client(broker: BrokerSection, *, trial: bool) -> paho.Client:
     return client
 
 
+class _TlsSocket(ssl.SSLSocket):
+    def do_handshake(self, block: bool = False) -> None:
+        """Closes the socket after a failure, which paho leaves to the garbage collector."""
+        try:
+            super().do_handshake(block)
+        except OSError:
+            self.close()
+            raise
+
+
 def _tls_context(broker: BrokerSection) -> ssl.SSLContext:
     file = broker.ca_file
     try:
         context = ssl.create_default_context(cafile=file)
+        context.sslsocket_class = _TlsSocket
         if (file := broker.certificate) is not None:
             context.load_cert_chain(file, broker.key, password="")  # never prompts
             # A broker may close the connection without saying that this is why.

@@ -85,7 +85,7 @@ class OutboxSection(Section):
 
     file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
     max_mib: int = Field(default=1024, ge=1)
-    max_age_seconds: float = Field(default=10.0, gt=0, le=3600)
+    max_age_seconds: float = Field(default=1.0, gt=0, le=3600)
     one_by_one: bool = False
 
 

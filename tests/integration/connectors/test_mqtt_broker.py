@@ -1,0 +1,225 @@
+"""The connector and a real broker. The ledger is down throughout, which must stop nothing."""
+
+import asyncio
+import subprocess
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from tests.integration.connectors.plant import SIGNER, settings_file
+from tests.mosquitto import DEADLINE_S, Device, Mosquitto
+from twinledger.client import Code, LedgerError
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.connectors import Outbox, Problem, read_status
+from twinledger.connectors.mqtt import intake, running
+from twinledger.connectors.mqtt.intake import Intake
+from twinledger.connectors.mqtt.session import WINDOW, Message, Session, open_session
+from twinledger.connectors.mqtt.settings import BrokerSection, Settings, load
+from twinledger.devnet.creation import create
+from twinledger.devnet.layout import Layout
+
+BARE = '\n[[readings]]\ntopic = "plant/{machine}"\ntwin = "{machine}"\nseries = "bare"'
+
+
+@pytest.fixture(scope="module")
+def layout(tmp_path_factory: pytest.TempPathFactory) -> Layout:
+    return create(tmp_path_factory.mktemp("down") / "D", 1)
+
+
+def outbox_of(settings: Settings, layout: Layout) -> Outbox:
+    return Outbox(settings.outbox.file, profile=layout.profile, identity=layout.identity(SIGNER))
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(DEADLINE_S):
+        while not condition():  # noqa: ASYNC110 - other processes announce nothing
+            await asyncio.sleep(0.01)
+
+
+async def publish(broker: Mosquitto, topic: str, *payloads: str, **options) -> None:
+    def blocking() -> None:
+        with Device(broker) as device:
+            device.publish(topic, *payloads, **options)
+
+    await asyncio.to_thread(blocking)
+
+
+async def receive(session: Session, count: int) -> list[Message]:
+    messages: list[Message] = []
+    while len(messages) < count:
+        messages += await session.receive()
+    return messages
+
+
+class Run:
+    """A connector in this process."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.problems: list[Problem] = []
+        self.subscribed: list[list[str]] = []
+        self._file = settings.outbox.file
+
+    @property
+    def accepted(self) -> int:
+        return read_status(self._file).accepted
+
+    def reports(self, code: Code) -> list[Problem]:
+        return [each for each in self.problems if each.code is code]
+
+
+@asynccontextmanager
+async def connector(settings: Settings, layout: Layout) -> AsyncIterator[Run]:
+    run, identity = Run(settings), layout.identity(SIGNER)
+    task = asyncio.create_task(
+        running.run(settings, identity, run.problems.append, run.subscribed.append)
+    )
+    try:
+        yield run
+    finally:
+        (result,) = await cancel_and_wait(task)
+        assert isinstance(result, asyncio.CancelledError), result
+
+
+@pytest.mark.parametrize("version", ["5", "3.1.1"])
+def test_equal_values_that_were_stored_but_not_acknowledged_count_once_each(
+    layout: Layout, tmp_path: Path, version: str
+) -> None:
+    async def crash_and_return(broker: Mosquitto, settings: Settings) -> None:
+        async with outbox_of(settings, layout) as outbox, open_session(settings.broker) as session:
+            await session.subscribe("plant/+")
+            await publish(broker, "plant/a", *"77777")
+            await Intake(settings, outbox).store((await receive(session, 5))[:3])
+        broker.stop()
+        broker.start()
+        async with outbox_of(settings, layout) as outbox, open_session(settings.broker) as session:
+            second = Intake(settings, outbox)
+            await second.store(await receive(session, 5))
+            assert (second.counts["redelivered"], outbox.status().accepted) == (3, 5)
+
+    with Mosquitto(tmp_path) as broker:
+        settings = load(settings_file(tmp_path, layout, broker, f'version = "{version}"{BARE}'))
+        asyncio.run(crash_and_return(broker, settings))
+
+
+def test_a_flood_waits_at_the_broker_while_the_outbox_is_slow(layout, tmp_path, monkeypatch):
+    monkeypatch.setattr(intake, "_FLOOD_SECONDS", 0)
+    count = 2 * WINDOW + 10
+
+    async def flood(broker: Mosquitto, settings: Settings) -> None:
+        async with outbox_of(settings, layout) as outbox, open_session(settings.broker) as session:
+            await session.subscribe("plant/+")
+            await publish(broker, "plant/loud", *["1"] * count)
+            await until(lambda: session.is_full)
+            assert len(session._inbox) == WINDOW
+            codes = []
+            outbox.problems._on_problem = lambda problem: codes.append(problem.code)
+            task = asyncio.create_task(Intake(settings, outbox).run(session))
+            await until(lambda: outbox.status().accepted == count)
+            await cancel_and_wait(task)
+            assert Code.MESSAGE_FLOOD in codes
+
+    with Mosquitto(tmp_path, "max_inflight_messages 0") as broker:
+        settings = load(settings_file(tmp_path, layout, broker, f'version = "3.1.1"{BARE}'))
+        asyncio.run(flood(broker, settings))
+
+
+def test_a_broker_that_forgets_is_reported_and_retained_messages_are_skipped(layout, tmp_path):
+    async def forget(broker: Mosquitto, settings: Settings) -> None:
+        await publish(broker, "plant/a", "0", retain=True)
+        async with connector(settings, layout) as run:
+            await until(lambda: run.subscribed)
+            await publish(broker, "plant/b", "1", qos=0)
+            await until(lambda: run.reports(Code.QOS_TOO_LOW) and run.accepted)
+            assert run.accepted == 1
+            broker.stop()
+            (tmp_path / "mosquitto.db").unlink()
+            broker.start()
+            await until(lambda: run.reports(Code.BROKER_FORGOT))
+
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(forget(broker, load(settings_file(tmp_path, layout, broker, BARE))))
+
+
+def test_a_topic_that_was_taken_out_of_the_settings_is_unsubscribed(layout, tmp_path) -> None:
+    async def change(broker: Mosquitto) -> None:
+        for mapping in (BARE.replace("plant/", "old/"), BARE):
+            settings = load(settings_file(tmp_path, layout, broker, mapping))
+            async with connector(settings, layout) as run:
+                await until(lambda: run.subscribed)
+        await publish(broker, "old/a", "1")
+        await publish(broker, "plant/a", "2")
+        async with open_session(settings.broker) as session:
+            assert (await session.receive())[0].topic == "plant/a"
+
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(change(broker))
+
+
+def write_certificate(path: Path, days_left: int) -> Path:
+    """Writes a self-signed certificate for localhost, followed by its key."""
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    name = x509.Name.from_rfc4514_string(f"CN={path.stem}")
+    span = now - timedelta(30), now + timedelta(days_left)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, *span)
+    builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName("localhost")]), False)
+    pem = serialization.Encoding.PEM
+    private = key.private_bytes(
+        pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+    path.write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(pem) + private)
+    return path
+
+
+@pytest.mark.parametrize("expired", ["broker", "connector"])
+def test_an_expired_certificate_is_reported_once_and_its_renewal_needs_no_restart(
+    layout: Layout, tmp_path: Path, expired: str
+) -> None:
+    theirs, own = (
+        write_certificate(tmp_path / f"{name}.pem", -1 if name == expired else 1)
+        for name in ("broker", "connector")
+    )
+
+    async def renew(broker: Mosquitto, settings: Settings) -> None:
+        async with connector(settings, layout) as run:
+            await until(lambda: run.reports(Code.BROKER_TLS_FAILED))
+            broker.stop()
+            write_certificate(tmp_path / f"{expired}.pem", 1)
+            broker.start()
+            await until(lambda: run.subscribed)
+            (report,) = [each for each in run.reports(Code.BROKER_TLS_FAILED) if not each.ended]
+            assert "expired" in report.message
+
+    tls = (f"certfile {theirs}", f"keyfile {theirs}", f"cafile {own}", "require_certificate true")
+    with Mosquitto(tmp_path, *tls) as broker:
+        config = settings_file(tmp_path, layout, broker, BARE)
+        files = 'ca_file = "broker.pem"\ncertificate = "connector.pem"'
+        text = config.read_text().replace("tls = false", files).replace("127.0.0.1", "localhost")
+        config.write_text(text)
+        asyncio.run(renew(broker, load(config)))
+
+
+@pytest.mark.parametrize("version", ["5", "3.1.1"])
+def test_only_the_right_password_logs_in(tmp_path: Path, version) -> None:
+    broker = Mosquitto(tmp_path, f"password_file {tmp_path}/users")
+    subprocess.run(
+        ["mosquitto_passwd", "-c", "-b", tmp_path / "users", "line", "right"], check=True
+    )
+
+    async def log_in(password: str) -> None:
+        (file := tmp_path / "password").write_text(f"{password}\n")
+        login = {"username": "line", "password_file": file, "version": version}
+        async with open_session(
+            BrokerSection(address=broker.address, client_id="a", tls=False, **login)
+        ):
+            pass
+
+    with broker:
+        asyncio.run(log_in("right"))
+        with pytest.raises(LedgerError, match=r"BROKER_REFUSED.*logging in"):
+            asyncio.run(log_in("wrong"))

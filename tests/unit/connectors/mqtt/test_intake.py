@@ -1,0 +1,72 @@
+"""Which messages count, and how often their problems are reported."""
+
+import asyncio
+import json
+from typing import Any
+
+from twinledger.client import Code
+from twinledger.connectors import Problem, Problems, Reading
+from twinledger.connectors.mqtt.intake import Intake
+from twinledger.connectors.mqtt.session import Message
+from twinledger.connectors.mqtt.settings import Settings
+
+SETTINGS = Settings.model_validate(
+    {
+        "ledger": {"profile": "p"},
+        "broker": {"address": "b:1", "client_id": "c"},
+        "readings": [
+            {"topic": "bare/{t}", "twin": "{t}", "series": "s"},
+            {"topic": "two", "twin": "t", "series": "a", "value_at": "a", "time_at": "t"},
+            {"topic": "two", "twin": "t", "series": "b", "value_at": "b", "time_at": "t"},
+        ],
+    }
+)
+
+
+class OutboxInMemory:
+    def __init__(self) -> None:
+        self.reports: list[Problem] = []
+        self.readings: list[Reading] = []
+        self.problems = Problems(self.reports.append)
+
+    def mark(self, _key: str) -> None:
+        return None
+
+    async def put(self, readings, marks) -> None:
+        self.readings += readings
+
+
+def stored(*messages: Message) -> OutboxInMemory:
+    outbox: Any = OutboxInMemory()
+    asyncio.run(Intake(SETTINGS, outbox).store(messages))
+    return outbox  # type: ignore[no-any-return]
+
+
+def test_a_reused_packet_id_is_a_new_reading_unless_the_broker_says_otherwise() -> None:
+    first = Message("bare/t", b"1", 7)
+    other, again = (Message("bare/t", each, 7, redelivered=True) for each in (b"2", b"1"))
+    readings = stored(first, first, other, again).readings
+    assert [each.value for each in readings] == [1, 1, 2]
+    assert len({each.time for each in readings}) == 3
+
+
+def test_a_missing_value_does_not_cost_the_other_of_its_message() -> None:
+    outbox = stored(Message("two", b'{"b": 2, "t": "2026-01-01"}', 1))
+    assert [each.name for each in outbox.readings] == ["b"]
+    assert [each.code for each in outbox.reports] == [Code.PAYLOAD_UNREADABLE]
+
+
+def test_endless_strange_topics_are_escaped_and_hide_no_other_problem() -> None:
+    strange = [Message(f"\x1b[2J/{number}", b"", 1) for number in range(300)]
+    *unmapped, last = stored(*strange, Message("bare/no twin", b"1", 1)).reports
+    assert (len(unmapped), unmapped[-1].subject) == (21, "further topics")
+    assert all(str(each).isprintable() for each in unmapped)
+    assert (last.subject, last.code) == ("topic bare/no twin", Code.BAD_TWIN_ID)
+
+
+def test_a_clock_that_jumps_back_is_reported_once_and_loses_nothing() -> None:
+    times = ["2026-01-01T12:00", "2026-01-01T11:00", "1970-01-01T00:01"]
+    payloads = [json.dumps({"a": 1, "b": 2, "t": each}).encode() for each in times]
+    outbox = stored(*(Message("two", each, 1) for each in payloads))
+    assert len(outbox.readings) == 6
+    assert [each.code for each in outbox.reports] == [Code.CLOCK_WENT_BACK]

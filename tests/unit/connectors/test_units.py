@@ -1,0 +1,36 @@
+"""Readings are converted to their model's unit only where that is certain."""
+
+import pytest
+
+from twinledger.client import LedgerError
+from twinledger.connectors import units
+from twinledger.connectors.units import converted
+
+
+@pytest.mark.parametrize(
+    ("value", "unit", "model_unit", "expected"),
+    [
+        (68.9, "°F", "degreeCelsius", 20.5),
+        (-40, "degreeCelsius", "degreeFahrenheit", -40),
+        (0, "degC", "kelvin", 273.15),
+        (2.5, "bar", "kilopascal", 250.0),
+        (36, "m³/h", "litrePerSecond", 10),
+        (7, "lux", "lux", 7),
+        (7, "furlong", "", 7),
+    ],
+)
+def test_a_value_is_converted_exactly(value, unit, model_unit, expected) -> None:
+    result = converted(value, unit, model_unit)
+    assert (result, type(result)) == (expected, type(expected))
+
+
+@pytest.mark.parametrize(
+    ("value", "unit"), [(1, "kelvin"), (1, "furlong"), ("1", "bar"), (True, "bar"), (1e300, "bar")]
+)
+def test_anything_else_is_refused(value, unit) -> None:
+    with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        converted(value, unit, "pascal")
+
+
+def test_every_convertible_unit_has_its_name_from_dtdl() -> None:
+    assert [units.unit_named(name) for name in units._SIZES] == [*units._SIZES]
