@@ -7,11 +7,11 @@ id and digest, which are stored in the same commit as its readings.
 
 import hashlib
 import time
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NoReturn
 
-from twinledger.client.wire import stated_microseconds
+from twinledger.client.wire import Value, stated_microseconds
 from twinledger.connectors import Answer, Outbox, Reading
 from twinledger.connectors.mqtt.payloads import answer_of, content_of, reading_of
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session
@@ -22,14 +22,48 @@ from twinledger.ledger.untrusted import shortened
 OUTCOMES: Final = ("stored", "redelivered", "retained", "unmapped", "unreadable", "own")
 """All that can become of a message."""
 
-_DELIVERED: Final = "mqtt/delivered"
-_REMEMBERED: Final = 2 * WINDOW
+_COUNT: Final = "mqtt/count"
+_REMEMBERED: Final = 30_000
+"""For how many messages a packet id stays known. That must be fewer than the 65,535 after which
+ids return, and more than a broker leaves unacknowledged: Mosquitto 2.0 exceeds `WINDOW`."""
 _TOPICS_NAMED_MAX: Final = 20
 _CLOCKS_MAX: Final = 10_000
 _CLOCK_JUMP_US: Final = 600 * 10**6
 _FLOOD_SECONDS: Final = 10.0
 _QUIET_SECONDS: Final = 600.0
 """How long a topic must be free of a problem before it counts as ended."""
+
+
+class _Deliveries:
+    """The undated messages that are stored: a mark with a count and a digest for each packet id."""
+
+    def __init__(self, outbox: Outbox) -> None:
+        self._outbox = outbox
+        self._count = int(str(outbox.mark(_COUNT) or 0))
+        self._unstored: dict[str, Value] = {}
+
+    def forget(self) -> None:
+        """Makes all marks too old, because packet ids begin anew."""
+        self._count += _REMEMBERED
+
+    def note(self, message: Message, is_undated: bool) -> bool:
+        """Counts a message; returns False if it is an undated one that is stored already."""
+        if is_undated:
+            key = f"mqtt/{message.packet_id}"
+            content = message.topic.encode() + b"\0" + message.payload
+            digest = hashlib.sha256(content).digest()[:8]
+            match message.redelivered and (self._unstored.get(key) or self._outbox.mark(key)):
+                case [int(count), earlier] if self._count - count < _REMEMBERED:
+                    if earlier == digest:
+                        return False
+            self._unstored[key] = [self._count, digest]
+        self._count += 1
+        return True
+
+    def take_marks(self) -> dict[str, Value]:
+        """Returns the marks that must be stored with the messages noted since the last call."""
+        marks, self._unstored = self._unstored, {}
+        return marks | {_COUNT: self._count}
 
 
 class Intake:
@@ -42,9 +76,7 @@ class Intake:
     def __init__(self, settings: Settings, outbox: Outbox) -> None:
         self.counts = Counter(dict.fromkeys(OUTCOMES, 0))
         self._settings, self._outbox, self._problems = settings, outbox, outbox.problems
-        self._stored_mark = str(outbox.mark(_DELIVERED) or "")
-        self._delivered = deque(self._stored_mark.split(), maxlen=_REMEMBERED)
-        """The fingerprints of the latest messages; empty for those that carry their own time."""
+        self._deliveries = _Deliveries(outbox)
         self._named: dict[Code, set[str]] = {}
         self._clocks: dict[tuple[str, str], int] = {}
         self._arrival_us = 0
@@ -52,7 +84,7 @@ class Intake:
     async def run(self, session: Session) -> NoReturn:
         """Stores messages until the connection is lost, and raises the reason."""
         if not session.resumed:
-            self._delivered.clear()  # packet ids begin anew
+            self._deliveries.forget()
         keeping_up_at = time.monotonic()
         while True:
             messages = await session.receive()
@@ -65,11 +97,7 @@ class Intake:
     async def store(self, messages: Sequence[Message]) -> None:
         """Returns when all that the messages hold is on disk. Bad ones are reported and skipped."""
         items = [item for message in messages for item in self._take(message)]
-        mark = " ".join(filter(None, self._delivered))
-        marks = {} if mark == self._stored_mark else {_DELIVERED: mark}
-        if items or marks:
-            await self._outbox.put(items, marks=marks)
-        self._stored_mark = mark
+        await self._outbox.put(items, marks=self._deliveries.take_marks())
 
     def _take(self, message: Message) -> list[Reading | Answer]:
         """Returns the new items of a message, and counts its outcome."""
@@ -108,11 +136,7 @@ class Intake:
         return items
 
     def _reason_to_skip(self, message: Message, is_mapped: bool, is_undated: bool) -> str | None:
-        fingerprint = _fingerprint(message) if is_undated and message.packet_id else ""
-        is_stored = fingerprint and message.redelivered and fingerprint in self._delivered
-        if message.packet_id:
-            self._delivered.append(fingerprint)
-        if is_stored:
+        if message.packet_id and not self._deliveries.note(message, is_undated):
             return "redelivered"
         if is_mapped:
             return "retained" if message.retained else None
@@ -168,8 +192,3 @@ class Intake:
 
 def _subject(topic: str) -> str:
     return f"topic {shortened(topic, 120)}"
-
-
-def _fingerprint(message: Message) -> str:
-    content = b"%d\0%b\0%b" % (message.packet_id, message.topic.encode(), message.payload)
-    return hashlib.sha256(content).hexdigest()[:12]

@@ -6,8 +6,9 @@ from typing import Any
 
 from twinledger.client import Code
 from twinledger.connectors import Problem, Problems, Reading
+from twinledger.connectors.mqtt import intake
 from twinledger.connectors.mqtt.intake import Intake
-from twinledger.connectors.mqtt.session import Message
+from twinledger.connectors.mqtt.session import WINDOW, Message
 from twinledger.connectors.mqtt.settings import Settings
 
 SETTINGS = Settings.model_validate(
@@ -28,16 +29,18 @@ class OutboxInMemory:
         self.reports: list[Problem] = []
         self.readings: list[Reading] = []
         self.problems = Problems(self.reports.append)
+        self.marks: dict[str, object] = {}
 
-    def mark(self, _key: str) -> None:
-        return None
+    def mark(self, key: str) -> object:
+        return self.marks.get(key)
 
     async def put(self, readings, marks) -> None:
         self.readings += readings
+        self.marks |= marks
 
 
-def stored(*messages: Message) -> OutboxInMemory:
-    outbox: Any = OutboxInMemory()
+def stored(*messages: Message, after: OutboxInMemory | None = None) -> OutboxInMemory:
+    outbox: Any = after or OutboxInMemory()
     asyncio.run(Intake(SETTINGS, outbox).store(messages))
     return outbox  # type: ignore[no-any-return]
 
@@ -45,9 +48,20 @@ def stored(*messages: Message) -> OutboxInMemory:
 def test_a_reused_packet_id_is_a_new_reading_unless_the_broker_says_otherwise() -> None:
     first = Message("bare/t", b"1", 7)
     other, again = (Message("bare/t", each, 7, redelivered=True) for each in (b"2", b"1"))
-    readings = stored(first, first, other, again).readings
+    readings = stored(first, first, again, other).readings
     assert [each.value for each in readings] == [1, 1, 2]
     assert len({each.time for each in readings}) == 3
+
+
+def test_a_broker_may_leave_more_unacknowledged_than_it_was_told() -> None:
+    messages = [Message("bare/t", b"1", 1 + each, redelivered=True) for each in range(3 * WINDOW)]
+    assert len(stored(*messages, after=stored(*messages)).readings) == len(messages)
+
+
+def test_an_equal_message_is_new_once_the_packet_ids_have_come_round(monkeypatch) -> None:
+    monkeypatch.setattr(intake, "_REMEMBERED", 3)
+    outbox = stored(*(Message("bare/t", b"1", each) for each in (1, 2, 3, 4)))
+    assert len(stored(Message("bare/t", b"1", 1, redelivered=True), after=outbox).readings) == 5
 
 
 def test_a_missing_value_does_not_cost_the_other_of_its_message() -> None:
