@@ -13,7 +13,7 @@ from typing import Final, TypeVar, TypeVarTuple
 
 from twinledger.execution.results import JudgedState
 from twinledger.ledger.catalogue import REJECTIONS
-from twinledger.ledger.catalogue.recovery import RECOVERY
+from twinledger.ledger.catalogue.governance import RECOVERY
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 

@@ -15,14 +15,13 @@ from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.connectors import CONNECTORS
 from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
 from twinledger.ledger.catalogue.entry import Entry
-from twinledger.ledger.catalogue.governance import GOVERNANCE
+from twinledger.ledger.catalogue.governance import GOVERNANCE, RECOVERY
 from twinledger.ledger.catalogue.identities import IDENTITIES
 from twinledger.ledger.catalogue.mirror import MIRROR
 from twinledger.ledger.catalogue.models import MODELS
 from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
-from twinledger.ledger.catalogue.recovery import RECOVERY
 from twinledger.ledger.catalogue.rules import RULES
 from twinledger.ledger.catalogue.transaction import TRANSACTION
 from twinledger.ledger.catalogue.twins import COMMANDS, SERIES, TWINS
