@@ -1,0 +1,173 @@
+"""Wherever a connector dies, and however long it stays down, each reading is recorded once."""
+
+import asyncio
+import itertools
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from functools import partialmethod
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+import pytest
+
+from tests.integration.connectors.outbox import dying_connector
+from tests.integration.connectors.outbox.dying_connector import dying_at, relay
+from tests.integration.connectors.outbox.plant import START_US, Plant, values
+from tests.integration.single_node import SingleNode
+from twinledger.client import Code, Ledger, LedgerError, OutcomeUnknown
+from twinledger.client.twins import Twins
+from twinledger.connectors import Reading, read_rejections, read_status
+
+BEFORE_SENDING, AFTER_SENDING = 4, 5
+"""Points of `dying_at`: the transaction is on disk; the ledger has it, and the disk cannot tell."""
+
+
+async def crashes(plant: Plant, folder: Path, twin: str, point: int) -> bool:
+    die = Mock(side_effect=LedgerError(Code.OUTBOX_INVALID, "the test has stopped it"))
+    with dying_at(point, die), suppress(LedgerError):
+        await relay(plant.outbox(folder), twin, with_stray=False)
+    return bool(die.called)
+
+
+def test_an_outbox_that_stops_at_any_step_records_each_sample_once(plant, tmp_path):
+    async def run() -> int:
+        async with plant.connect() as ledger:
+            for point in itertools.count():
+                twin, folder = await plant.new_twin(ledger), tmp_path / str(point)
+                folder.mkdir()
+                if not await crashes(plant, folder, twin, point):
+                    break
+                await relay(plant.outbox(folder), twin, with_stray=False)
+                assert await values(ledger, twin) == [0, 1, 2], point
+                status = read_status(folder / "outbox.db")
+                assert (status.recorded, status.repeats, status.waiting) == (3, 0, 0), point
+        return point
+
+    assert asyncio.run(run()) >= 8
+
+
+@pytest.mark.full
+def test_a_connector_that_is_killed_at_any_step_records_each_reading_once(plant, tmp_path):
+    async def run() -> int:
+        async with plant.connect() as ledger:
+            for point in itertools.count():
+                twin, folder = await plant.new_twin(ledger), tmp_path / str(point)
+                folder.mkdir()
+                plant.profile.save(folder / "profile.toml")
+                plant.device.save(folder / "gateway.key")
+                command = [sys.executable, dying_connector.__file__, folder, twin, str(point)]
+                ended = await asyncio.to_thread(subprocess.run, command, capture_output=True)
+                if ended.returncode == 0:
+                    break
+                assert ended.returncode == -signal.SIGKILL, ended.stderr
+                await relay(plant.outbox(folder), twin, with_stray=True)
+                assert await values(ledger, twin) == [0, 1, 2], point
+                assert (await ledger.twins.get(twin)).version == 3, point
+                status = read_status(folder / "outbox.db")
+                assert (status.recorded, status.rejected, status.repeats) == (4, 1, 0), point
+        return point
+
+    assert asyncio.run(run()) >= 25
+
+
+async def expire_unsent(plant: Plant, folder: Path) -> str:
+    """Leaves a transaction on disk that was never sent, and has expired by the clock."""
+    async with plant.connect() as ledger:
+        twin = await plant.new_twin(ledger)
+    with patch.object(Ledger, "sign", partialmethod(Ledger.sign, lifetime_seconds=1e-6)):
+        assert await crashes(plant, folder, twin, BEFORE_SENDING)
+    return twin
+
+
+async def recorded_after_a_restart(plant: Plant, folder: Path, twin: str) -> list[object]:
+    await relay(plant.outbox(folder), twin, with_stray=False)
+    async with plant.connect() as ledger:
+        return await values(ledger, twin)
+
+
+def test_what_expired_unsent_on_an_idle_ledger_is_signed_anew(plant, tmp_path):
+    twin = asyncio.run(expire_unsent(plant, tmp_path))
+    assert asyncio.run(recorded_after_a_restart(plant, tmp_path, twin)) == [0, 1, 2]
+
+
+def test_what_expired_before_the_node_restarted_is_signed_anew(tmp_path):
+    with SingleNode(tmp_path) as node:
+        plant = Plant(node)
+        twin = asyncio.run(expire_unsent(plant, tmp_path))
+
+        async def add_a_block() -> None:
+            async with plant.connect() as ledger:
+                await ledger.twins.update(twin, set={"state": "on"})
+
+        asyncio.run(add_a_block())
+    with node:
+        assert asyncio.run(recorded_after_a_restart(plant, tmp_path, twin)) == [0, 1, 2]
+
+
+@pytest.fixture
+def forgotten(plant, tmp_path, monkeypatch) -> str:
+    """A twin whose samples are recorded by a transaction that is pending, and long forgotten."""
+
+    async def run() -> str:
+        async with plant.connect() as ledger:
+            twin = await plant.new_twin(ledger)
+            for number in range(3):
+                await ledger.twins.update(twin, set={"earlier": number})
+            assert await crashes(plant, tmp_path, twin, AFTER_SENDING)
+            await ledger.twins.update(twin, set={"later": 1})
+        return twin
+
+    async def forget(_ledger, transaction, **_):
+        raise OutcomeUnknown(transaction)
+
+    async def far_ahead(ledger, _pending):
+        return (await ledger.head()).header.height
+
+    twin = asyncio.run(run())
+    monkeypatch.setattr(Ledger, "send", forget)
+    monkeypatch.setattr(Ledger, "now_us", 2 * START_US)
+    monkeypatch.setattr("twinledger.connectors.outcomes._height_after_expiry", far_ahead)
+    return twin
+
+
+def test_a_transaction_that_the_nodes_have_forgotten_is_found_in_the_history(
+    plant, tmp_path, forgotten
+):
+    assert asyncio.run(recorded_after_a_restart(plant, tmp_path, forgotten)) == [0, 1, 2]
+    assert read_status(tmp_path / "outbox.db").recorded == 3
+
+
+def test_readings_whose_fate_cannot_be_read_are_set_aside_and_not_retried_unasked(
+    plant, tmp_path, forgotten, monkeypatch
+):
+    async def hide(_twins, twin_id):
+        raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
+
+    async def run() -> None:
+        async with plant.outbox(tmp_path) as outbox:
+            await outbox.flush()
+            assert await outbox.retry() == 0
+            await outbox.flush()
+            assert outbox.status().rejected == 3
+
+    monkeypatch.setattr(Twins, "get", hide)
+    asyncio.run(run())
+    (rejection,) = read_rejections(tmp_path / "outbox.db")
+    assert (rejection.count, rejection.error.code) == (3, Code.READING_UNCERTAIN)
+
+
+def test_a_transaction_is_on_disk_before_it_is_sent(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger:
+            twin = await plant.new_twin(ledger)
+            assert await crashes(plant, tmp_path, twin, BEFORE_SENDING)
+            assert await values(ledger, twin) == []
+            with patch.object(Ledger, "sign", side_effect=AssertionError("signed twice")):
+                async with plant.outbox(tmp_path) as outbox:
+                    await outbox.put([Reading(twin, "flow", START_US, 0)])  # a repeat
+                    await outbox.flush()
+            assert await values(ledger, twin) == [0, 1, 2]
+
+    asyncio.run(run())

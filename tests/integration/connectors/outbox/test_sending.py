@@ -1,0 +1,140 @@
+"""An outbox records what it is given in order, and sets aside what the ledger rejects."""
+
+import asyncio
+import time
+
+from tests.integration.connectors.outbox.plant import START_US, rejected_since, values
+from twinledger.client import Code
+from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
+
+PUMP = {
+    "@context": "dtmi:dtdl:context;3",
+    "@id": "dtmi:utility:Pump;1",
+    "@type": "Interface",
+    "contents": [{"@type": "Telemetry", "name": "flow", "schema": "double"}],
+}
+
+
+def flow(twin: str, numbers) -> list[Reading]:
+    return [Reading(twin, "flow", START_US + each, each) for each in numbers]
+
+
+def test_samples_keep_their_order_when_the_clock_jumps_back_and_repeats_are_dropped(
+    plant, tmp_path
+):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin = await plant.new_twin(ledger)
+            await asyncio.gather(*(outbox.put([each]) for each in flow(twin, [5, 6, 1, 2, 6])))
+            await outbox.flush()
+            await outbox.put([*flow(twin, [5]), Reading(twin, "flow", START_US + 5, 50)])
+            await outbox.flush()
+            assert await values(ledger, twin) == [5, 6, 1, 2, 50]
+            assert (outbox.status().recorded, outbox.status().repeats) == (5, 2)
+            assert plant.problems == []
+
+    asyncio.run(run())
+
+
+def test_a_full_outbox_makes_its_caller_wait_and_loses_nothing(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path, max_bytes=200) as outbox:
+            twin = await plant.new_twin(ledger)
+            await asyncio.gather(*(outbox.put([each]) for each in flow(twin, range(10))))
+            assert outbox.status().recorded > 0
+            await outbox.flush()
+            assert await values(ledger, twin) == [*range(10)]
+
+    asyncio.run(run())
+    assert plant.problems[0].code is Code.OUTBOX_FULL
+
+
+def test_properties_and_answers_are_recorded_and_one_by_one_samples_are_apart(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path, one_by_one=True) as outbox:
+            twin = await plant.new_twin(ledger)
+            number = (await ledger.twins.command(twin, "stop", wait=False)).number
+            states = [Reading(twin, "state", START_US, each, Kind.PROPERTY) for each in "ab"]
+            await outbox.put([*states, Answer(twin, "stop", number, "done"), *flow(twin, [1, 2])])
+            await outbox.flush()
+            await ledger.linearize()
+            assert (await ledger.twins.outcome(twin, number)).result == "done"
+            after = await ledger.twins.get(twin)
+            (state,) = after.properties
+            assert (state.value, state.origin.observed_at_us) == ("b", START_US)
+            assert after.version == number + 5
+
+    asyncio.run(run())
+
+
+def test_a_missing_twin_stops_no_other_is_reported_once_and_can_be_retried(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin, missing = await plant.new_twin(ledger), plant.new_id()
+            for numbers in ([1, 2], [3]):
+                await outbox.put(flow(missing, numbers) + flow(twin, numbers))
+                await outbox.flush()
+            assert await values(ledger, twin) == [1, 2, 3]
+            assert [each.code for each in plant.problems] == [Code.TWIN_NOT_FOUND]
+            assert [each.count for each in outbox.status().problems] == [3]
+            await ledger.twins.create(missing)
+            assert request_retry(tmp_path / "outbox.db") == 3
+            await outbox.flush()
+            assert await values(ledger, missing) == [1, 2, 3]
+            assert outbox.status().rejected == 0
+
+    asyncio.run(run())
+
+
+def test_a_series_that_was_rejected_is_paused_while_others_go_on(plant, tmp_path, monkeypatch):
+    monkeypatch.setattr("twinledger.connectors.delivery._PAUSE_SECONDS_MIN", 300)
+
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path, max_age_seconds=0) as outbox:
+            twin, missing = await plant.new_twin(ledger), plant.new_id()
+            height = await ledger.linearize()
+            for number in range(3):
+                await outbox.put(flow(missing, [number]) + flow(twin, [number]))
+                while outbox.status().recorded <= number:
+                    await outbox._progress.wait()
+            assert await rejected_since(ledger, height) == 2  # both series, and then one
+            assert (outbox.status().rejected, outbox.status().waiting) == (1, 2)
+
+    asyncio.run(run())
+
+
+def test_a_bad_value_is_found_with_one_rejected_transaction_and_a_future_one_with_none(
+    plant, tmp_path
+):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            await ledger.models.add([PUMP])
+            twin = await plant.new_twin(ledger, "dtmi:utility:Pump;1")
+            height, readings = await ledger.linearize(), flow(twin, range(8))
+            readings[5] = Reading(twin, "flow", START_US + 5, "N/A")
+            readings[2] = Reading(twin, "level", time.time_ns() // 1000 + 10**10, 2)
+            await outbox.put(readings)
+            await outbox.flush()
+            assert await values(ledger, twin) == [0, 1, 3, 4, 6, 7]
+            assert await rejected_since(ledger, height) == 1
+
+    asyncio.run(run())
+    rejections = {(each.value, each.error.code) for each in read_rejections(tmp_path / "outbox.db")}
+    assert rejections == {("N/A", Code.MODEL_VIOLATION), (2, Code.BAD_SAMPLE_TIME)}
+
+
+def test_the_value_of_a_private_property_never_reaches_a_block(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin = await plant.new_twin(ledger)
+            await ledger.twins.update(twin, set={"price": 1}, readers=[])
+            height = await ledger.linearize()
+            await outbox.put(
+                Reading(twin, n, START_US, 2, Kind.PROPERTY) for n in ("price", "size")
+            )
+            await outbox.flush()
+            assert await rejected_since(ledger, height) == 0
+            assert (outbox.status().recorded, outbox.status().rejected) == (1, 1)
+
+    asyncio.run(run())
+    assert [each.code for each in plant.problems] == [Code.PROPERTY_IS_PRIVATE]

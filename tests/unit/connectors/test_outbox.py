@@ -1,0 +1,97 @@
+"""Without a ledger, an outbox keeps what it is given, and says why it waits."""
+
+import asyncio
+import math
+import sqlite3
+from pathlib import Path
+
+import pytest
+
+from twinledger.client import Code, Identity, LedgerError, Profile
+from twinledger.connectors import Answer, Kind, Outbox, Problem, Reading, store
+
+READING = Reading("pump-7", "flow", 1, 1.5)
+
+
+@pytest.fixture(autouse=True)
+def ledger_is_down(monkeypatch):
+    def refuse(*_, **__):
+        raise LedgerError(Code.CONNECTION_LOST)
+
+    monkeypatch.setattr("twinledger.connectors.outbox.connect", refuse)
+    monkeypatch.setattr("twinledger.connectors.outbox._TICK_SECONDS", 0.001)
+
+
+def outbox_in(folder: Path, **options) -> Outbox:
+    identity, profile = Identity.generate("utility/gateway"), Profile(bytes(32), ())
+    return Outbox(folder / "outbox.db", profile=profile, identity=identity, **options)
+
+
+def test_readings_and_marks_outlast_the_connector_and_the_outage_is_reported_once(tmp_path):
+    reports: list[Problem] = []
+
+    async def run() -> None:
+        async with outbox_in(tmp_path, on_problem=reports.append) as outbox:
+            await outbox.put([READING], marks={"line": 7, "file": "a.csv"})
+            await outbox.put(marks={"file": None})
+            while outbox.status().problems[0].count < 3:
+                await outbox._progress.wait()
+        async with outbox_in(tmp_path, on_problem=str) as outbox:
+            assert (outbox.mark("line"), outbox.mark("file")) == (7, None)
+            assert outbox.status().waiting == 1
+
+    asyncio.run(run())
+    assert [each.code for each in reports] == [Code.READINGS_DELAYED]
+
+
+def test_a_call_that_waits_for_room_holds_back_later_marks_and_fails_at_the_end(tmp_path):
+    async def run() -> None:
+        reports = asyncio.Queue[Problem]()
+        async with outbox_in(tmp_path, max_bytes=1, on_problem=reports.put_nowait) as outbox:
+            await outbox.put([READING])
+            later = [outbox.put([Reading("pump-7", "flow", 2, 0)]), outbox.put(marks={"line": 2})]
+            waiting = asyncio.gather(*later, return_exceptions=True)
+            while (await reports.get()).code is not Code.OUTBOX_FULL:
+                pass
+            assert (outbox.status().waiting, outbox.mark("line")) == (1, None)
+        assert [type(each) for each in await waiting] == [LedgerError, LedgerError]
+
+    asyncio.run(run())
+
+
+def test_a_full_disk_delays_a_call_and_stores_its_reading_once(tmp_path, monkeypatch):
+    reports: list[Problem] = []
+    failures, status = [sqlite3.OperationalError("database or disk is full")] * 2, store._status
+
+    def failing(database):
+        if failures and status(database).waiting:
+            raise failures.pop()
+        return status(database)
+
+    async def run() -> None:
+        async with outbox_in(tmp_path, on_problem=reports.append) as outbox:
+            await outbox.put([READING])
+            assert (outbox.status().waiting, outbox.status().repeats) == (1, 0)
+
+    monkeypatch.setattr(store, "_status", failing)
+    asyncio.run(run())
+    assert [each.ended for each in reports if each.code is Code.OUTBOX_UNWRITABLE] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("build", "code"),
+    [
+        (lambda: Reading("pump 7", "flow", 1, 1), Code.BAD_TWIN_ID),
+        (lambda: Reading("pump-7", "a b", 1, 1), Code.BAD_PATH),
+        (lambda: Reading("pump-7", "flow", 1_700_000_000, 1), Code.BAD_REQUEST),
+        (lambda: Reading("pump-7", "flow", 1, math.nan), Code.NOT_FINITE),
+        (lambda: Reading("pump-7", "flow", 1, "\ud800"), Code.BAD_VALUE),
+        (lambda: Reading("pump-7", "note", 1, "x" * 70_000, Kind.PROPERTY), Code.TOO_LARGE),
+        (lambda: Answer("pump-7", "stop", 2**64), Code.BAD_REQUEST),
+        (lambda: Answer("pump-7", "stop", 1, "done", "failed"), Code.BAD_REQUEST),
+    ],
+)
+def test_what_no_ledger_accepts_is_refused_when_it_is_built(build, code):
+    with pytest.raises(LedgerError) as raised:
+        build()
+    assert raised.value.code is code
