@@ -19,6 +19,7 @@ COMMANDS: Final = {
     "distance": "cluster.distance",
     "reads": "cluster.reads",
     "telemetry": "cluster.telemetry",
+    "connectors": "cluster.connectors",
     "content": "cluster.content",
     "hostile": "hostile.main",
     "mirror": "mirror.main",

@@ -68,6 +68,13 @@ def test_a_file_is_attached_and_fetched_beside_a_plain_copy():
 
 
 @pytest.mark.full
+def test_an_outbox_is_measured_beside_a_batcher():
+    outcome = CliRunner().invoke(main, ["connectors", "--seconds=0.2"], catch_exceptions=False)
+    assert outcome.exit_code == 0, outcome.output
+    assert (outcome.output.count("| batcher"), outcome.output.count("| outbox")) == (1, 3)
+
+
+@pytest.mark.full
 def test_an_overload_is_followed_to_its_end(tmp_path):
     overload = results_of(tmp_path, "overload", "--seconds=4").overload
     assert overload is not None

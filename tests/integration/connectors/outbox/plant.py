@@ -32,9 +32,9 @@ class Plant:
     def outbox(self, folder: Path, **options) -> Outbox:
         """Returns an outbox that sends when it is flushed; `problems` gets its reports."""
         self.problems = []
-        defaults = {"max_age_seconds": 3600, "on_problem": self.problems.append}
+        options = {"max_age_seconds": 3600, "on_problem": self.problems.append, **options}
         path = folder / "outbox.db"
-        return Outbox(path, profile=self.profile, identity=self.device, **defaults | options)
+        return Outbox(path, profile=self.profile, identity=self.device, **options)
 
     def new_id(self) -> str:
         return f"pump-{next(self._numbers)}"

@@ -107,7 +107,7 @@ def test_what_expired_before_the_node_restarted_is_signed_anew(tmp_path):
 
 
 @pytest.fixture
-def forgotten(plant, tmp_path, monkeypatch) -> str:
+def forgotten(plant: Plant, tmp_path, monkeypatch) -> str:
     """A twin whose samples are recorded by a transaction that is pending, and long forgotten."""
 
     async def run() -> str:
