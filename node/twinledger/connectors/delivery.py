@@ -4,11 +4,10 @@ Each transaction is signed, stored, sent, and then removed from the file with it
 starts here, after a crash or a lost connection, first settles the stored one.
 
 A rejected transaction stays in a block. Two things keep those few: a series with a rejection is
-paused, so that its readings are tried together, and the search for a bad sample asks a node to
+paused, so that its readings are tried together, and the search for the cause asks a node to
 simulate each half.
 """
 
-import asyncio
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -16,16 +15,16 @@ from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from twinledger.client.connection.failures import Expired, Rejected
-from twinledger.client.content.private_paths import overlap
 from twinledger.client.ledger import Ledger, session_of
 from twinledger.client.operations import Operation
 from twinledger.client.samples import Samples, check_not_ahead
 from twinledger.client.sending import recording
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import ABOUT_SAMPLES, PER_BLOCK, CauseSearch
+from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
+from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
 from twinledger.connectors.units import ModelUnits, converted
 from twinledger.ledger.canonical import decode, encode
@@ -43,7 +42,7 @@ _PAUSE_SECONDS_MAX: Final = 300.0
 _PAUSES_MAX: Final = 100_000
 _QUIET_SECONDS: Final = 60.0
 """How long a series must have been free of rejections for its problem to end."""
-_LOOKUPS_AT_ONCE: Final = 16
+_REJECTED: Final = "rejected readings"
 
 
 class OnDisk(Protocol):
@@ -77,7 +76,7 @@ class Delivery:
         """The subjects whose latest round had a rejection."""
         self._rejected = set[str]()
         """The subjects with a rejection in this round."""
-        self._units = ModelUnits()
+        self._units, self._screening = ModelUnits(), Screening()
         self._height = 0
         """A certified height. Whatever is signed now can only be in a later block."""
 
@@ -96,6 +95,7 @@ class Delivery:
             await self._settle(ledger, pending)
         if await self._on_disk(self._store.requeue):
             self._units.forget()
+            self._problems.resolve(_REJECTED)
             self.end_pauses()
         now = time.monotonic()
         paused = [subject for subject, pause in self._pauses.items() if pause.ends_at > now]
@@ -126,8 +126,8 @@ class Delivery:
                 continue
             by_subject = _by_subject(load.rows)
             rejection = None
-            if is_searching and len(by_subject) == 1:
-                rejection = await _foreseen(ledger, load)
+            if is_searching:
+                rejection = await self._screening.foreseen(ledger, load.operations)
             rejection = rejection or await self._commit(ledger, load)
             if rejection is None:
                 continue
@@ -145,6 +145,7 @@ class Delivery:
         failure = await self._settle(ledger, pending)
         if isinstance(failure, Expired):
             raise failure  # the next round signs anew, before any later row
+        self._screening.note_outcome(is_rejected=failure is not None)
         return failure
 
     async def _settle(self, ledger: Ledger, pending: Pending) -> Rejected | Expired | None:
@@ -177,7 +178,7 @@ class Delivery:
                 if len(self._pauses) > _PAUSES_MAX:
                     del self._pauses[next(iter(self._pauses))]
         if count := self._store.status.discarded - discarded:
-            self._problems.report("rejected readings", LedgerError(Code.READINGS_DISCARDED), count)
+            self._problems.report(_REJECTED, LedgerError(Code.READINGS_DISCARDED), count)
 
     async def _in_model_units(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
         """Converts the rows that have a unit, and sets aside those for which that fails."""
@@ -220,27 +221,17 @@ class Delivery:
         return others
 
     async def _without_private(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
-        """Sets aside the values of private properties; returns the other rows.
+        """Sets aside the values of properties that may be private; returns the other rows.
 
         The ledger would reject them too, but in a block, for every member to read.
         """
-        twins = iter({row.twin for row in rows if row.kind == Kind.PROPERTY})
-        private: dict[str, list[str]] = {}
-        while some := [*islice(twins, _LOOKUPS_AT_ONCE)]:
-            lookups = map(ledger.content.private_paths, some)
-            results = await asyncio.gather(*lookups, return_exceptions=True)
-            for twin, paths in zip(some, results, strict=True):
-                if isinstance(paths, BaseException):
-                    raise paths
-                private[twin] = paths
-        withheld = set[str]()
-        for subject, (row, *more) in _by_subject(rows).items() if private else ():
-            paths = private[row.twin] if row.kind == Kind.PROPERTY else []
-            if any(overlap(f"reported/{row.name}", path) for path in paths):
-                withheld.add(subject)
-                detail = f"{row.name} of {row.twin}; nothing was sent"
-                await self._reject([row, *more], LedgerError(Code.PROPERTY_IS_PRIVATE, detail))
-        return [row for row in rows if row.subject not in withheld] if withheld else rows
+        reasons = await self._screening.perhaps_private(ledger, rows)
+        if not reasons:
+            return rows
+        for subject, of_subject in _by_subject(rows).items():
+            if subject in reasons:
+                await self._reject(of_subject, reasons[subject])
+        return [row for row in rows if row.subject not in reasons]
 
 
 def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
@@ -252,19 +243,6 @@ def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
             raise LedgerError(Code.TOO_LARGE, f"a value of {len(row.value):,} bytes")
     elif is_first or isinstance(decode(row.value), list | dict):
         recording.pack({row.twin: {row.name: _samples([row])}}, limits)
-
-
-async def _foreseen(ledger: Ledger, load: _Load) -> Rejected | None:
-    """Returns the rejection that a simulation shows for a value.
-
-    No other counts, because a simulation takes a twin that this identity may not read for absent.
-    """
-    try:
-        await ledger.simulate(*load.operations)
-    except LedgerError as error:
-        if isinstance(error, Rejected) and error.code in ABOUT_SAMPLES:
-            return error
-    return None
 
 
 def _by_subject(rows: Iterable[Row]) -> dict[str, list[Row]]:

@@ -101,7 +101,7 @@ class Outbox:
 
         Raises:
             LedgerError: OUTBOX_IN_USE, OUTBOX_FOREIGN, OUTBOX_INVALID, OUTBOX_UNWRITABLE;
-                CONFIG_INVALID for a bad profile; NO_SUCH_NODE.
+                CONFIG_INVALID for a bad profile.
         """
         if self._stack is not None:
             raise LedgerError(Code.BAD_REQUEST, "an outbox is used for one `async with` block only")

@@ -44,6 +44,13 @@ CONNECTORS: dict[Code, Entry] = {
         FULL,
         waiting_helps=True,
     ),
+    Code.PROPERTY_UNSEEN: Entry(
+        "Nothing was sent for a property that may be private: its twin does not exist, or this "
+        "identity may not read the property",
+        "Create the twin, or let the connector's identity read the property. Then retry the "
+        "rejected readings.",
+        STATE,
+    ),
     Code.READINGS_DELAYED: Entry(
         "Readings do not reach the ledger now",
         "If this lasts, check the nodes and the network. The readings wait in the outbox, and are "

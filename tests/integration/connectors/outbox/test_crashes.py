@@ -158,6 +158,7 @@ def test_readings_whose_fate_cannot_be_read_are_set_aside_and_not_retried_unaske
     assert (rejection.count, rejection.error.code) == (3, Code.READING_UNCERTAIN)
 
 
+@pytest.mark.full
 def test_a_transaction_is_on_disk_before_it_is_sent(plant, tmp_path):
     async def run() -> None:
         async with plant.connect() as ledger:

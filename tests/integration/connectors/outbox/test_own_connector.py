@@ -28,7 +28,9 @@ def test_the_example_has_at_most_fifty_lines():
 @asynccontextmanager
 async def pump(url: str, flow: float):
     """Serves the example's variables, and yields a function that sets the flow."""
-    from asyncua import Server, ua
+    from asyncua import ua
+    from asyncua.server.server import Server
+    from asyncua.ua.status_codes import StatusCodes
 
     server = Server()
     await server.init()
@@ -39,7 +41,7 @@ async def pump(url: str, flow: float):
     variable = await add(f"ns={index};s=Pump7.Flow", f"{index}:Flow", 0.0)
 
     async def measure(value: float, status: str = "Good") -> None:
-        code = ua.StatusCode(getattr(ua.StatusCodes, status))
+        code = ua.StatusCode(getattr(StatusCodes, status))
         measured_at = ua.DateTime.fromisoformat((START + timedelta(seconds=value)).isoformat())
         await variable.write_value(ua.DataValue(ua.Variant(value), code, measured_at))
 

@@ -2,9 +2,10 @@
 
 import asyncio
 import time
+from unittest.mock import Mock
 
 from tests.integration.connectors.outbox.plant import START_US, rejected_since, values
-from twinledger.client import Code
+from twinledger.client import Code, Permission
 from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
 
 PUMP = {
@@ -138,3 +139,34 @@ def test_the_value_of_a_private_property_never_reaches_a_block(plant, tmp_path):
 
     asyncio.run(run())
     assert [each.code for each in plant.problems] == [Code.PROPERTY_IS_PRIVATE]
+
+
+def test_an_identity_that_may_only_write_records_samples_but_no_properties(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin = await plant.new_twin(ledger)
+            await ledger.twins.update(twin, set={"price": 1}, readers=[])
+            await ledger.access.revoke(twin, f"identity:{plant.device.name}", [Permission.READ])
+            price = Reading(twin, "price", START_US, 2, Kind.PROPERTY)
+            await outbox.put([price, *flow(plant.new_id(), [1]), *flow(twin, [1])])
+            await outbox.flush()
+            assert await values(ledger, twin) == [1]
+
+    asyncio.run(run())
+    assert {each.code for each in plant.problems} == {Code.PROPERTY_UNSEEN, Code.TWIN_NOT_FOUND}
+
+
+def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_path, monkeypatch):
+    monkeypatch.setattr("twinledger.connectors.screening.REJECTIONS_PER_MINUTE", 2)
+    monkeypatch.setattr("twinledger.connectors.screening.time", Mock(monotonic=lambda: 1))
+
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin, height = await plant.new_twin(ledger), await ledger.linearize()
+            strays = [each for _ in range(6) for each in flow(plant.new_id(), [1])]
+            await outbox.put([*strays, *flow(twin, [1])])
+            await outbox.flush()
+            assert await values(ledger, twin) == [1]
+            assert (outbox.status().rejected, await rejected_since(ledger, height)) == (6, 2)
+
+    asyncio.run(run())
