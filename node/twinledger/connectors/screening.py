@@ -1,4 +1,4 @@
-"""Finds the rows that must not be sent, without a transaction: whatever is sent stays in a block."""
+"""Finds the rows that must not be sent, because whatever is sent stays in a block."""
 
 import asyncio
 import time
