@@ -18,6 +18,7 @@ from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
+from twinledger.predictions.form import RELATIONSHIP as PREDICTS
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.access_rules import Effect, Rule
 from twinledger.twins.commands import Command
@@ -194,8 +195,8 @@ def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> st
 def dependents(around: Surroundings, at: str) -> None:
     """Adds what the twin is part of or supplied by, and what depends on it."""
     twin = around.twin
-    if not (twin.incoming or twin.outgoing):
-        return
+    if all(each.name == PREDICTS for each in (*twin.incoming, *twin.outgoing)):
+        return  # nothing depends on its predictor
     with elements.card("In the network"):
         _traced("Upstream of it", around.upstream, at, "nothing")
         _traced("If it fails, these are cut off", around.impact, at, "none")

@@ -109,6 +109,8 @@ def _forecast(comparison: Comparison, score: ForecastScore) -> None:
     chart = TimeChart(f"Forecast and readings of {card.target.series} over time")
     chart.show(comparison.readings, span_us=comparison.span_us)
     chart.overlay(_thinned(card), "measured", "forecast")
+    if window_us := card.target.window_us:
+        elements.note(f"Each point is compared with a reading within {words.duration(window_us)}.")
     if score.waiting:
         elements.note(f"Without a reading so far: {words.count(score.waiting, 'point')}.")
     _hindsight(score.hindsight, "point")
@@ -130,7 +132,7 @@ def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
     threshold = card.predictions[0].threshold
     chart.show(_thinned(card), span_us=span_us, marks_us=events_us, level=threshold)
     elements.note(
-        f"Above: {target.series}. Below: its score; from the dashed line on it is an alarm."
+        f"Above: {target.series}. Below: its score, which raises an alarm at the dashed line."
         f" Upright lines are real events ({target.events}), which must follow an alarm within"
         f" {words.duration(target.window_us)}."
     )
