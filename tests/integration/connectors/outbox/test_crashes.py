@@ -92,6 +92,7 @@ def test_what_expired_unsent_on_an_idle_ledger_is_signed_anew(plant, tmp_path):
     assert asyncio.run(recorded_after_a_restart(plant, tmp_path, twin)) == [0, 1, 2]
 
 
+@pytest.mark.full
 def test_what_expired_before_the_node_restarted_is_signed_anew(tmp_path):
     with SingleNode(tmp_path) as node:
         plant = Plant(node)
