@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import shutil
 import time
 from pathlib import Path
 
@@ -87,6 +88,8 @@ def test_a_page_that_begins_with_a_clone_works_without_the_program(
 )
 def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
     blocks = blocks_of(page)
+    if any("mosquitto_pub" in each.text for each in blocks) and not shutil.which("mosquitto_pub"):
+        pytest.skip("Mosquitto is not installed: sudo apt-get install mosquitto mosquitto-clients")
     with terminal_in(tmp_path) as terminal:
         terminal.type(blocks)
         if any(block.section == PRACTICE for block in blocks):
