@@ -219,6 +219,8 @@ def test_a_check_finds_a_wrong_unit_and_leaves_the_connector_alone(
         config = settings_file(tmp_path, devnet.layout, broker, mapping.format(unit))
         done = User().attempt("connect", "mqtt", "--config", config, "--check")
         assert (done.exit_code, last in done.output) == (exit_code, True), done.output
+    done = User().attempt("connect", "mqtt", "--config", config, "--check", "--json")
+    assert [json.loads(line)["ok"] for line in done.stdout.splitlines()] == [True, True, False]
     assert "BROKER_" not in connector.output
 
 

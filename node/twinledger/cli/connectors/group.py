@@ -9,8 +9,9 @@ import click
 
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.output import print_fields, print_json, print_json_line, print_table
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.connectors import Problem, read_rejections, read_status, request_retry
 from twinledger.connectors.mqtt.settings import Settings, load
@@ -42,11 +43,13 @@ def connect() -> None:
 @click.option(
     "--check", is_flag=True, help="Only try the settings, the broker and the ledger, and exit."
 )
-def mqtt(config: Path, check: bool) -> None:
+@json_option
+def mqtt(config: Path, check: bool, as_json: bool) -> None:
     """Records an MQTT broker's messages, and publishes twins' changes and commands.
 
     It runs until it receives SIGTERM or Ctrl-C, and also while the broker or the ledger is down.
-    Each problem is written to standard error once. Killing it is always safe.
+    Each problem is written to standard error once. Killing it is always safe. With --json
+    every report is one object on a line of standard output.
     """
     settings = load(config)
     key = settings.ledger.key or Profile.load(settings.ledger.profile).key
@@ -55,36 +58,43 @@ def mqtt(config: Path, check: bool) -> None:
         raise LedgerError(Code.CONFIG_INVALID, detail)
     identity = Identity.load(key, ask_passphrase)
     if not check:
-        asyncio.run(_run(settings, identity))
-    elif not asyncio.run(_check(settings, identity)):
+        asyncio.run(_run(settings, identity, as_json))
+    elif not asyncio.run(_check(settings, identity, as_json)):
         raise SystemExit(1)
 
 
-async def _run(settings: Settings, identity: Identity) -> None:
+async def _run(settings: Settings, identity: Identity, as_json: bool) -> None:
     from twinledger.connectors.mqtt.running import run
 
-    running = asyncio.create_task(run(settings, identity, _print_problem, _print_subscriptions))
+    def print_problem(problem: Problem) -> None:
+        if as_json:
+            print_json_line({"problem": problem})
+        else:
+            click.echo(str(problem), err=True)
+
+    def print_subscriptions(filters: list[str]) -> None:
+        if as_json:
+            print_json_line({"subscribed": filters})
+        else:
+            click.echo(f"Subscribed to {', '.join(filters) or 'no topic'}.")
+
+    running = asyncio.create_task(run(settings, identity, print_problem, print_subscriptions))
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, running.cancel)
     with suppress(asyncio.CancelledError):
         await running
 
 
-def _print_problem(problem: Problem) -> None:
-    click.echo(str(problem), err=True)
-
-
-def _print_subscriptions(filters: list[str]) -> None:
-    click.echo(f"Subscribed to {', '.join(filters) or 'no topic'}.")
-
-
-async def _check(settings: Settings, identity: Identity) -> bool:
+async def _check(settings: Settings, identity: Identity, as_json: bool) -> bool:
     from twinledger.connectors.mqtt.checking import check
 
     is_sound = True
     async for subject, result in check(settings, identity):
-        if isinstance(result, LedgerError):
-            is_sound = False
+        is_sound &= isinstance(result, str)
+        if as_json:
+            fields = {"remark": result} if isinstance(result, str) else error_json(result)
+            print_json_line({"subject": subject, "ok": isinstance(result, str), **fields})
+        elif isinstance(result, LedgerError):
             click.echo(f"FAILED  {subject}: {printable(result.summary)}")
             click.echo(completed(f"        Next: {result.next_step}"))
         else:
@@ -124,7 +134,11 @@ def status(config: Path, as_json: bool) -> None:
 @click.option(
     "--uncertain", is_flag=True, help="Also those that may be on the ledger, and so may double."
 )
-def retry(config: Path, uncertain: bool) -> None:
+@json_option
+def retry(config: Path, uncertain: bool, as_json: bool) -> None:
     """Has a connector send its rejected readings again, now or when it next runs."""
     count = request_retry(load(config).outbox.file, uncertain=uncertain)
+    if as_json:
+        print_json({"count": count})
+        return
     click.echo(f"The connector will send {count:,} reading{'' if count == 1 else 's'} again.")
