@@ -1,0 +1,242 @@
+"""A machine fails. A rule orders service, a model warns earlier, and the insurer checks it all."""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import pairwise
+from pathlib import Path
+from struct import pack
+from typing import Final
+
+from twinledger.client import Ledger, Permission
+from twinledger.demos.machine.detector import ALARM_SCORE, MODEL, READINGS_A_DAY, Detector
+from twinledger.demos.machine.plant import Plant, broker_program, start_plant
+from twinledger.demos.machine.readings import INCIDENTS, Reading, load_readings, stretches
+from twinledger.demos.stage import Ending, Figure, Stage, Story
+from twinledger.ledger.canonical import Timestamp
+from twinledger.twins.totals import HOUR_US
+
+MACHINE: Final = "machine-1"
+PREDICTOR: Final = "machine-1-watch"
+LIMIT: Final = 40
+RULE: Final = f"""\
+rule cold
+for model "dtmi:plant:Machine;1"
+when temperature < {LIMIT}
+at most once in 1d
+then
+  create "WorkOrder" related by concerns with reading = temperature
+  raise service_ordered(temperature)
+"""
+HORIZON_HOURS: Final = 48
+"""How soon an incident must follow an alarm."""
+
+
+async def play(stage: Stage) -> Ending:
+    """Plays the story."""
+    broker_program()
+    readings = load_readings(short=stage.short)
+
+    with stage.step("The plant registers its machine, and accepts the service company's rule"):
+        await stage.admit(
+            {"plant/gateway": "device", "plant/staff": "operator", "service/analyst": "operator"}
+        )
+        await agree_on_service(stage)
+        stage.say(RULE)
+
+    with stage.step("The plant connects its MQTT broker to the ledger"):
+        plant = await start_plant(stage, "plant/gateway")
+
+    with stage.step(f"The sensor publishes {len(readings):,} readings; a model scores them"):
+        await replay(stage, plant, readings)
+
+    with stage.step("The insurer gets the machine's passport, and checks it without any node"):
+        passport = await check_passport(stage, readings)
+
+    with stage.step("The mirror compares the signed scores with the incidents"):
+        figures = [
+            *await count_records(stage, readings),
+            *await count_warnings(stage, readings),
+            *passport,
+        ]
+    return Ending(figures, view=f"/twins/{MACHINE}")
+
+
+async def agree_on_service(stage: Stage) -> None:
+    """Creates the machine. The service company may read it, and its rule binds it."""
+    plant, service = await stage.connect("plant/admin"), await stage.connect("service/admin")
+    await plant.models.add(Path(__file__).with_name("models.json"))
+    await plant.twins.create(MACHINE, model="dtmi:plant:Machine;1")
+    operators = "member:service:operator"
+    await plant.access.grant(MACHINE, operators, [Permission.READ])
+    await plant.access.grant(MACHINE, operators, [Permission.WRITE], path="event/service_ordered")
+    await service.linearize()
+    rule = await service.rules.add(RULE, offer_to=["plant"])
+    await plant.linearize()
+    await plant.rules.accept(rule.id)
+
+
+async def replay(stage: Stage, plant: Plant, readings: Sequence[Reading]) -> None:
+    """Lets the weeks pass. Nothing reaches the ledger before its turn, so nobody has hindsight."""
+    staff = await stage.connect("plant/staff")
+    analyst = Analyst(stage, await stage.connect("service/analyst"), readings[0].time)
+    published = 0
+    ordered: set[str] = set()
+    for stretch in stretches(readings, LIMIT, READINGS_A_DAY * (3 if stage.short else 1)):
+        plant.publish(MACHINE, stretch)
+        published += len(stretch)
+        await plant.until(partial(has_readings, analyst.ledger, published))
+        now = stretch[-1].time
+        await analyst.score_until(now)
+        if stretch[-1].value < LIMIT:
+            for order in await work_orders(analyst.ledger) - ordered:
+                ordered.add(order)
+                narrate(stage, now, f"the rule opens a work order, at {stretch[-1].value:.1f}")
+        if now in INCIDENTS:
+            await staff.twins.record(MACHINE, {"incident": [(now, 1)]})
+            narrate(stage, now, "INCIDENT, logged by the plant's staff")
+
+
+class Analyst:
+    """The service company's program. It reads the ledger, never the sensor, and signs scores."""
+
+    def __init__(self, stage: Stage, ledger: Ledger, start: datetime) -> None:
+        self.ledger = ledger
+        self._stage = stage
+        self._detector = Detector()
+        self._unread_from = start
+        self._quiet_until = start
+
+    async def score_until(self, now: datetime) -> None:
+        """Scores the new readings, if a full hour is among them."""
+        if now.replace(minute=0) < self._unread_from:
+            return
+        end = now + timedelta(seconds=1)
+        new = await self.ledger.predictions.read(MACHINE, "temperature", self._unread_from, end)
+        self._unread_from = end
+        scores = self._detector.scores(zip(new.times_us, new.values, strict=True))
+        await self.ledger.predictions.anomaly(
+            PREDICTOR,
+            MACHINE,
+            "temperature",
+            scores.items(),
+            model=MODEL,
+            inputs=[new.input],
+            assumptions="The model has learnt from the inputs of all earlier predictions.",
+            threshold=ALARM_SCORE,
+            events="incident",
+            horizon_seconds=HORIZON_HOURS * 3600,
+        )
+        for time_us, score in scores.items():
+            time = Timestamp(time_us).to_datetime()
+            if score >= ALARM_SCORE and time > self._quiet_until:
+                self._quiet_until = time + timedelta(hours=HORIZON_HOURS)
+                narrate(self._stage, time, f"the model raises an alarm (score {score:.2f})")
+
+
+async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:
+    """Exports the machine's whole history, and verifies it as it is and with one bit changed."""
+    layout = stage.devnet.layout
+    proof, forged = stage.folder / "passport.proof", stage.folder / "forged.proof"
+    await stage.run("twin", "prove", MACHINE, "--history", "--out", proof, "--devnet", layout.path)
+    trust = ("--chain-id", layout.chain_id.hex(), "--json")
+    verdict = (await stage.run("verify", proof, *trust)).json()
+    stage.say(verdict["summary"][0])
+    operations = [each["operation"] for each in verdict["facts"]["updates"]]
+    proven = [
+        value
+        for operation in operations
+        for batch in operation.get("batches", ())
+        if batch["series"] == "temperature"
+        for value in batch["doubles"]
+    ]
+    events = sum(each["operation"] == "raise_event" for each in operations)
+
+    coldest = min(proven)
+    stage.say(f"Somebody changes the lowest reading in the file from {coldest:.1f} to 85.0.")
+    forged.write_bytes(proof.read_bytes().replace(pack("<d", coldest), pack("<d", 85.0)))
+    refusal = await stage.run("verify", forged, *trust, check=False)
+    return [
+        Figure("readings in the verified passport", len(proven), len(readings)),
+        Figure("work orders in it", events, cold_spells(readings)),
+        Figure("a forged passport is refused", '"proven": false' in refusal.stderr, expected=True),
+    ]
+
+
+async def count_records(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:
+    """Compares what the insurer's own node proves with the published file."""
+    insurer = await stage.connect("insurer/admin")
+    samples = await insurer.twins.samples(MACHINE, "temperature")
+    recorded = Counter((Timestamp(time_us).to_datetime(), value) for time_us, value in samples)
+    published = Counter[tuple[datetime, object]](readings)
+    wrong = (published - recorded).total() + sum(
+        max(0, count - published[each]) for each, count in recorded.items()
+    )
+    return [
+        Figure("readings on the ledger", len(samples), len(readings)),
+        Figure("readings lost, changed or doubled", wrong, 0),
+        Figure("work orders", len(await work_orders(insurer)), cold_spells(readings)),
+    ]
+
+
+async def count_warnings(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:
+    """Counts the incidents that the rule announced, and asks the mirror for the model's record."""
+    mirror = await stage.mirror()
+    card = await mirror.get(f"/api/v1/twins/{PREDICTOR}/score", "insurer/admin")
+    firings = await mirror.get(f"/api/v1/firings?twin={MACHINE}", "insurer/admin")
+    record, predictions = card["anomaly"], card["predictions"]
+    orders_us = [each["time_us"] for each in firings["items"] if not each["failed"]]
+    by_rule = [lead_us(each["time_us"], orders_us) for each in record["events"]]
+    by_model = [each["lead_us"] for each in record["events"]]
+    matching = sum(each["input_check"] == "matches" for each in predictions)
+    return [
+        Figure("incidents", len(by_model), sum(each.time in INCIDENTS for each in readings)),
+        Figure("announced by the rule", len(by_rule) - by_rule.count(None), note=leads(by_rule)),
+        Figure("announced by the model", record["caught"], note=leads(by_model)),
+        Figure("false alarms of the model", record["false_alarms"]),
+        Figure("incidents scored with hindsight", record["hindsight"], 0),
+        Figure("signed predictions", len(predictions)),
+        Figure("predictions with unconfirmed input", len(predictions) - matching, 0),
+    ]
+
+
+def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
+    """Returns how long before an incident the first warning within the horizon came, if any."""
+    before_us = (incident_us - each for each in warnings_us)
+    return max((us for us in before_us if 0 <= us <= HORIZON_HOURS * HOUR_US), default=None)
+
+
+def leads(leads_us: Sequence[int | None]) -> str:
+    """Returns the lead of each incident as text, with a dash for one that was missed."""
+    hours = ("-" if each is None else f"{each / HOUR_US:.0f}" for each in leads_us)
+    return f"hours ahead: {', '.join(hours)}"
+
+
+def cold_spells(readings: Sequence[Reading]) -> int:
+    """Returns how often the readings fall below the limit, counting at most once in a day."""
+    times: list[datetime] = []
+    for before, reading in pairwise(readings):
+        is_due = not times or reading.time - times[-1] >= timedelta(days=1)
+        if before.value >= LIMIT > reading.value and is_due:
+            times.append(reading.time)
+    return len(times)
+
+
+async def has_readings(ledger: Ledger, count: int) -> bool:
+    """Returns whether the ledger has at least so many of the machine's temperatures."""
+    series = (await ledger.twins.get(MACHINE)).series
+    return any(each.name == "temperature" and each.count >= count for each in series)
+
+
+async def work_orders(ledger: Ledger) -> set[str]:
+    """Returns the ids of the work orders."""
+    return {each.id async for each in ledger.twins.summaries(model="WorkOrder")}
+
+
+def narrate(stage: Stage, time: datetime, event: str) -> None:
+    """Prints a line of the machine's diary."""
+    stage.say(f"{time:%d %b %Y %H:%M}  {event}")
+
+
+STORY: Final = Story("The failing machine", ("plant", "service", "insurer"), play)
