@@ -168,11 +168,9 @@ async def count_records(stage: Stage, readings: Sequence[Reading]) -> list[Figur
     """Compares what the insurer's own node proves with the published file."""
     insurer = await stage.connect("insurer/admin")
     samples = await insurer.twins.samples(MACHINE, "temperature")
-    recorded = Counter((Timestamp(time_us).to_datetime(), value) for time_us, value in samples)
-    published = Counter[tuple[datetime, object]](readings)
-    wrong = (published - recorded).total() + sum(
-        max(0, count - published[each]) for each, count in recorded.items()
-    )
+    surplus = Counter[object]((Timestamp(us).to_datetime(), value) for us, value in samples)
+    surplus.subtract(readings)
+    wrong = sum(map(abs, surplus.values()))
     return [
         Figure("readings on the ledger", len(samples), len(readings)),
         Figure("readings lost, changed or doubled", wrong, 0),
