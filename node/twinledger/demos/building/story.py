@@ -115,7 +115,10 @@ async def share_model(project: Project) -> None:
         own = [each for each in project.house if each.author == firm]
         await ledger.submit(
             *map(creation, own),
-            *(operations.relate(each.id, "partOf", each.whole, observed_at=ISSUED) for each in own),
+            *(
+                operations.relate(each.id, "isPartOf", each.whole, observed_at=ISSUED)
+                for each in own
+            ),
             *(operations.put_rule(each.id, everyone_reads) for each in own),
         )
         await ledger.content.attach("house", ifc.published(firm), name=name, readers=READERS)

@@ -165,6 +165,10 @@ class Region(Generic[Answer]):
         for event, (holder, begins, script) in _HOLDING.items():
             self._box.on(event, partial(self._hold, holder, begins), [], js_handler=script)
 
+    def move_to_top(self) -> None:
+        """Makes it the first of its column."""
+        self._box.move(target_index=0)
+
     async def reload(self) -> None:
         """Loads and draws. Calls that come meanwhile are merged into one more round."""
         self._wanted = True

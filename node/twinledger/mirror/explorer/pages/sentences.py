@@ -54,7 +54,23 @@ async def with_private_values(visit: Visit, updates: Sequence[Update]) -> list[U
     return [each._replace(private=by_version.get(each.entry.update.version)) for each in updates]
 
 
-def update(visit: Visit, listed: Update, *, named: bool) -> None:
+def dated_out_of_order(updates: Sequence[TwinUpdate]) -> set[int]:
+    """Returns the versions that state an earlier time than one of the updates before them does.
+
+    They arrived late or were backdated. `updates` are those of one twin, the newest first.
+    """
+    versions, latest_us = set[int](), None
+    for each in reversed(updates):
+        if (time_us := each.origin.observed_at_us) is None:
+            continue
+        if latest_us is not None and time_us < latest_us:
+            versions.add(each.version)
+        else:
+            latest_us = time_us
+    return versions
+
+
+def update(visit: Visit, listed: Update, *, named: bool, is_late: bool = False) -> None:
     """Adds an update with its Verify. `named` is for a list about many twins, on one line."""
     entry, units, private = listed
     change, authors = entry.update, words.authors(entry.update.origin.authors)
@@ -89,6 +105,8 @@ def update(visit: Visit, listed: Update, *, named: bool) -> None:
                         cause = change.origin.transaction_id.hex()
                         why = elements.rule_address(change.origin.authors[0], cause=cause)
                         elements.link("why?", why)
+                if is_late:
+                    elements.badge("recorded after an update with a later date", "attention")
         if authors:  # else the visitor may read neither the update nor its proof
             subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
             claim = claims.of_update(visit, entry, subject, units.values())
@@ -163,6 +181,8 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
             yield "event ", event_text(entry.update)
         case "send_command" if operation.send_command.name and _by_rule(entry):
             yield "command ", operation.send_command.name
+        case "put_content" if is_file(operation.put_content.path):
+            yield "attached ", operation.put_content.path.partition("/")[2]
         case "create_twin":
             model = operation.create_twin.model
             yield ("created as ", words.model(model)) if model else ("created", "")

@@ -6,6 +6,7 @@ from typing import Final
 
 from nicegui import background_tasks
 
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
@@ -53,12 +54,17 @@ def _history(
     return sentences.with_units(view, page.items), page.next
 
 
+def _has_files(twin: TwinDetail) -> bool:
+    return any(is_file(each.path) for each in twin.contents)
+
+
 def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
     """Returns the values with a chart: the chosen one and the first series, or else the newest."""
     numbers = [each for each in twin.values.values() if words.is_number(each.value)]
     series = [each for each in numbers if is_series(each.key) and each.key != chosen]
     charted = [each for each in numbers if each.key == chosen] + series
-    changed = [each for each in numbers if each.version != 1]
+    # A twin with files is a document rather than a meter: they say more than a chart.
+    changed = [] if _has_files(twin) else [each for each in numbers if each.version != 1]
     return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
 
 
@@ -106,7 +112,9 @@ class _TwinPage:
                 # Apart from the values, or each reading would load the pictures again.
                 draw_files = partial(twin_contents.files, visit)
                 self._files = Region("its files", self._load_files, draw_files)
-            if not is_series(self._main_key):  # its properties say what it is
+            if _has_files(newest) and not charted:
+                self._files.move_to_top()
+            elif not is_series(self._main_key):  # its properties say what it is
                 history_card.move(wide)
             with narrow:
                 self._proof = Tag("section", "card proof region brief")
@@ -185,8 +193,10 @@ class _TwinPage:
         updates, older = page
         if not updates:
             elements.empty("No updates up to this time that you may read.")
+        late = sentences.dated_out_of_order([each.entry.update for each in updates])
         for each in updates:
-            sentences.update(self._visit, each, named=False)
+            is_late = each.entry.update.version in late
+            sentences.update(self._visit, each, named=False, is_late=is_late)
         if older or self._older:
             with elements.line(classes="entry beside"):
                 if self._older:

@@ -1,0 +1,29 @@
+"""The published house, as the story reads it."""
+
+import hashlib
+import re
+from importlib.resources import files
+
+from twinledger.demos.building import ifc
+
+
+def test_the_files_are_those_that_their_source_note_names():
+    note = (files("twinledger.demos.building") / "house" / "README.md").read_text()
+    for firm, name in ifc.FILES.items():
+        assert f"{hashlib.sha256(ifc.published(firm)).hexdigest()}  {name}" in note
+
+
+def test_the_shapes_agree_with_the_stated_quantities_and_a_shared_element_is_read_once():
+    house = ifc.elements()
+    girders = [each for each in house if each.is_girder]
+    stated = re.findall(
+        r"'Length',\$,\$,([\d.]+),\$\);\n#\d+=IFCQUANTITYAREA\('CrossSectionArea',\$,\$,([\d.]+)",
+        ifc.published("structure").decode(),
+    )
+    assert len(stated) == 6
+    assert [(each.size[2], each.size[0] * each.size[1]) for each in girders] == [
+        (round(float(length)), round(float(area) * 1e6)) for length, area in stated
+    ]
+    assert {each.whole for each in girders} == {"roof-1"}
+    assert all(b"IFCCHIMNEY(" in ifc.published(firm) for firm in ifc.FILES)
+    assert [each.author for each in house if each.id.startswith("chimney")] == ["architect"]
