@@ -13,7 +13,7 @@ from importlib.resources import files
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import Ledger, Operation, Permission, Rejected, operations
+from twinledger.client import Ledger, Operation, Permission, Rejected, operations, proofs
 from twinledger.demos.building import dispute, drawing, ifc
 from twinledger.demos.building.dispute import DEPTH, ORDERED
 from twinledger.demos.building.ifc import Element
@@ -283,7 +283,8 @@ async def adjudicate(
     stage, at_fault = project.stage, list[str]()
     for girder in (*early, *late):
         proof = f"{girder.id}.proof"
-        await prove(stage, girder.id, "--history", "--out", proof)
+        history = await project.firms["contractor"].prove(proofs.history(girder.id))
+        history.save(stage.folder / proof)
         result = await stage.run("verify", proof, *anchor(stage), "--json")
         pays = dispute.contractor_pays_by_proof(girder.id, result.json()["facts"])
         stage.say(f"{girder.id}: the {'contractor pays' if pays else 'designers pay'}.")
@@ -299,19 +300,15 @@ async def compare_drawings(project: Project, girder: Element) -> Figure:
     stage, matching = project.stage, list[str]()
     order, _ = await dispute.first_order(project.firms["contractor"], girder.id)
     proof = "drawing.proof"
-    await prove(stage, girder.id, "--file", DRAWING, "--at", order.origin.height, "--out", proof)
+    question = (girder.id, "--file", DRAWING, "--at", order.origin.height)
+    caller = ("--devnet", stage.devnet.layout.path, "--as", "contractor/admin")
+    await stage.run("twin", "prove", *question, "--out", proof, *caller)
     for revision in "AB":
         sheet = sheet_path(project, girder, revision)
         result = await stage.run("verify", proof, *anchor(stage), "--file", sheet, check=False)
         stage.say(f"Revision {revision}: {'NOT PROVEN' if result.returncode else 'proven'}.")
         matching += [] if result.returncode else [revision]
     return Figure("revision that held at the first order", " and ".join(matching), "A")
-
-
-async def prove(stage: Stage, *arguments: object) -> None:
-    """Runs `twin prove` as the contractor's admin."""
-    caller = ("--devnet", stage.devnet.layout.path, "--as", "contractor/admin")
-    await stage.run("twin", "prove", *arguments, *caller)
 
 
 def anchor(stage: Stage) -> tuple[str, str]:

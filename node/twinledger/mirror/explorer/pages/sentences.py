@@ -79,6 +79,8 @@ def update(visit: Visit, listed: Update, *, named: bool, is_late: bool = False) 
     effects = [_private_effect(private)] if private else list(_effects(entry, units))
     by = " reported by " if times_us else " by "
     credit = f"{by}{authors}"
+    if is_file(path := change.operation.put_content.path):
+        effects = [("attached ", path.partition("/")[2])]
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
         sentence = shortened(entry.sentence, _SENTENCE_MAX)
         effects, credit = [(f"{authors or 'Somebody'} {sentence}", "")], ""
@@ -96,21 +98,26 @@ def update(visit: Visit, listed: Update, *, named: bool, is_late: bool = False) 
             if named and credit:
                 elements.authors(by, change.origin.authors, classes="quiet")
             elif not named:
-                with elements.note():
-                    if credit:
-                        elements.authors("", change.origin.authors, ", ")
-                    elements.block_link(change.origin.height).classes("subtle")
-                    if _by_rule(entry):
-                        elements.text(", ")
-                        cause = change.origin.transaction_id.hex()
-                        why = elements.rule_address(change.origin.authors[0], cause=cause)
-                        elements.link("why?", why)
-                if is_late:
-                    elements.badge("recorded after an update with a later date", "attention")
+                _source(entry, credited=bool(credit), is_late=is_late)
         if authors:  # else the visitor may read neither the update nor its proof
             subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
             claim = claims.of_update(visit, entry, subject, units.values())
             verifying.button(visit, claims.of_content(visit, private) if private else claim)
+
+
+def _source(entry: HistoryEntry, *, credited: bool, is_late: bool) -> None:
+    """Adds the line below an update: its authors, its block, and why a rule made it."""
+    origin = entry.update.origin
+    with elements.note():
+        if credited:
+            elements.authors("", origin.authors, ", ")
+        elements.block_link(origin.height).classes("subtle")
+        if _by_rule(entry):
+            elements.text(", ")
+            cause = origin.transaction_id.hex()
+            elements.link("why?", elements.rule_address(origin.authors[0], cause=cause))
+    if is_late:
+        elements.badge("recorded after an update with a later date", "attention")
 
 
 def _private_effect(detail: ContentDetail) -> tuple[str, str]:
@@ -181,8 +188,6 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
             yield "event ", event_text(entry.update)
         case "send_command" if operation.send_command.name and _by_rule(entry):
             yield "command ", operation.send_command.name
-        case "put_content" if is_file(operation.put_content.path):
-            yield "attached ", operation.put_content.path.partition("/")[2]
         case "create_twin":
             model = operation.create_twin.model
             yield ("created as ", words.model(model)) if model else ("created", "")
