@@ -1,6 +1,7 @@
 """The marks on a twin's history."""
 
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -12,7 +13,7 @@ from twinledger.mirror.explorer.pages.sentences import dated_out_of_order
     [([1, 2, 2, 3], set()), ([2, 16, 9, 10, 20], {3, 4}), ([5, None, 6], set()), ([0, -1], {2})],
 )
 def test_an_update_is_marked_if_it_is_dated_before_an_earlier_one(stated_times, marked):
-    updates = [
+    updates: list[Any] = [
         SimpleNamespace(version=version, origin=SimpleNamespace(observed_at_us=time_us))
         for version, time_us in enumerate(stated_times, start=1)
     ]
