@@ -163,10 +163,10 @@ def test_a_reading_from_the_future_is_set_aside_and_the_next_is_recorded(connect
 def test_the_status_names_the_step_that_sends_rejected_readings_again(connector, broker, ledger):
     with Device(broker) as device:
         device.publish("plant/late-1/mode", "running")
-    connector.until_printed("property mode of late-1: TWIN_NOT_FOUND")
+    connector.until_printed("property mode of late-1: PROPERTY_UNSEEN")
     output = User().type("connect", "status", "--config", connector.config)
     as_json = json.loads(User().type("connect", "status", "--config", connector.config, "--json"))
-    assert ("late-1", "TWIN_NOT_FOUND") in [(e["twin"], e["code"]) for e in as_json["rejections"]]
+    assert ("late-1", "PROPERTY_UNSEEN") in [(e["twin"], e["code"]) for e in as_json["rejections"]]
     ledger.twins.create("late-1")
     User().follow(Step.RETRY_READINGS, output)
     connector.until(lambda: ledger.twins.get("late-1").reported == {"mode": "running"})
