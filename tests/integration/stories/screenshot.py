@@ -20,7 +20,7 @@ from twinledger.demos.water.scenario import yesterday
 from twinledger.devnet.layout import Layout
 from twinledger.rule_text import parse_rule
 
-HEIGHTS: dict[str, int] = {"parts": 1060, "patient": 1100, "building": 1100}
+HEIGHTS: dict[str, int] = {"machine": 1100, "parts": 1060, "patient": 1100, "building": 1100}
 """The height in pixels of each story's picture that needs more than a laptop's screen."""
 
 MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}

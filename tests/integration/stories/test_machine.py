@@ -25,3 +25,4 @@ def test_the_whole_story_ends_with_the_figures_of_its_page(tmp_path):
     assert figures["readings in the verified passport"] == 22_695
     assert figures["announced by the rule"] == figures["work orders"] == 2
     assert figures["announced by the model"] == figures["incidents"] == 4
+    assert figures["false alarms of the model"] == 1

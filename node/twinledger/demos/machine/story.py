@@ -21,7 +21,7 @@ MACHINE: Final = "machine-1"
 PREDICTOR: Final = "machine-1-watch"
 LIMIT: Final = 40
 RULE: Final = f"""\
-rule cold
+rule repair
 for model "dtmi:plant:Machine;1"
 when temperature < {LIMIT}
 at most once in 1d
@@ -60,7 +60,7 @@ async def play(stage: Stage) -> Ending:
             *await count_warnings(stage, readings),
             *passport,
         ]
-    return Ending(figures, view=f"/twins/{MACHINE}")
+    return Ending(figures, view=f"/twins/{MACHINE}?chart=telemetry/temperature&range=All")
 
 
 async def agree_on_service(stage: Stage) -> None:
@@ -207,7 +207,7 @@ def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
 
 def leads(leads_us: Sequence[int | None]) -> str:
     """Returns the lead of each incident as text, with a dash for one that was missed."""
-    hours = ("-" if each is None else f"{each / HOUR_US:.0f}" for each in leads_us)
+    hours = ("-" if each is None else f"{each / HOUR_US:.1f}" for each in leads_us)
     return f"hours ahead: {', '.join(hours)}"
 
 
