@@ -195,7 +195,7 @@ async def count_warnings(stage: Stage, readings: Sequence[Reading]) -> list[Figu
         Figure("false alarms of the model", record["false_alarms"]),
         Figure("incidents scored with hindsight", record["hindsight"], 0),
         Figure("signed predictions", len(predictions)),
-        Figure("predictions with unconfirmed input", len(predictions) - matching, 0),
+        Figure("  with unconfirmed input", len(predictions) - matching, 0),
     ]
 
 
@@ -207,8 +207,8 @@ def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
 
 def leads(leads_us: Sequence[int | None]) -> str:
     """Returns the lead of each incident as text, with a dash for one that was missed."""
-    hours = ("-" if each is None else f"{each / HOUR_US:.1f}" for each in leads_us)
-    return f"hours ahead: {', '.join(hours)}"
+    hours = ("-" if each is None else f"{each / HOUR_US:.2g}" for each in leads_us)
+    return f"{', '.join(hours)} h ahead"
 
 
 def cold_spells(readings: Sequence[Reading]) -> int:
