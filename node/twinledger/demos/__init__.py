@@ -1,7 +1,8 @@
 """Stories on real or published data, which show what the ledger is for and count their claims.
 
 A story is `STORY` in ``NAME/story.py``. It plays on a devnet of its own, uses only what any member
-has (the SDK, the command, the mirror), and ends with figures that it has counted.
+has (the SDK, the command, the mirror), and ends with figures that it has counted. Its models are in
+``NAME/models.json``, and published files in ``NAME/data/``, whose README names source and licence.
 
 Read in this order: ``stage`` (what a story is, and what it can use), one of the stories, and
 ``runner`` (which plays it). The command is in ``cli/local/demo``.

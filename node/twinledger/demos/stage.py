@@ -1,8 +1,10 @@
 """A story, its ending, and the stage on which it plays: a running devnet and a terminal."""
 
 import asyncio
+import gzip
 import http.client
 import json
+import lzma
 import os
 import shlex
 import signal
@@ -32,8 +34,11 @@ from twinledger.ledger.untrusted import legible
 PATIENCE_SECONDS: Final = 120.0
 """The limit of every wait. It is long because the machine may have much else to do."""
 
+ACCEPTED: Final = "accepted"
+"""The result of an attempt that was not refused."""
+
 _COMMAND: Final = ("-m", "twinledger.cli")
-_POLL_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,17 +92,13 @@ class Story:
     play: "Callable[[Stage], Awaitable[Ending]]"
 
 
-@dataclass(frozen=True, slots=True)
-class CommandResult:
-    """The exit code and the output of a command."""
-
-    returncode: int
-    stdout: str
-    stderr: str
-
-    def json(self) -> Any:
-        """Returns the output of a command that was given `--json`."""
-        return json.loads(self.stdout)
+def read_data(story: str, name: str) -> bytes:
+    """Returns a published file from a story's folder `data`, unpacked."""
+    path = Path(__file__).parent / story / "data" / name
+    raw = path.read_bytes()
+    if path.suffix == ".xz":
+        return lzma.decompress(raw)
+    return gzip.decompress(raw) if path.suffix == ".gz" else raw
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +131,7 @@ class MirrorClient:
             response = connection.getresponse()
             answer = json.load(response)
         if response.status != http.HTTPStatus.OK:
-            raise LedgerError(Code(answer["code"]), f"the mirror says: {answer['message']}")
+            raise _error_of(answer)
         return answer
 
 
@@ -203,12 +204,35 @@ class Stage:
             timeout_seconds=PATIENCE_SECONDS,
         )
 
-    async def run(self, *arguments: object, check: bool = True) -> CommandResult:
-        """Prints a `twinledger` command and runs it in `folder`. Its output is not printed.
+    async def attempt(self, what: str, action: Awaitable[object]) -> str:
+        """Narrates an action that may be refused; returns the error's code, or `ACCEPTED`."""
+        try:
+            await action
+        except LedgerError as error:
+            self.say(f"{what}: refused. {error.summary}")
+            return error.code.value
+        self.say(f"{what}: {ACCEPTED}.")
+        return ACCEPTED
+
+    async def verify(self, proof: str, *options: object) -> Any:
+        """Checks a file as an outsider who trusts only the chain id, and returns the verdict.
 
         Raises:
-            LedgerError: INTERNAL if it fails and `check` is set; TimeoutError if it hangs.
+            LedgerError: the reason for which `twinledger verify` refuses it.
         """
+        trust = ("--chain-id", self.devnet.layout.chain_id.hex())
+        return json.loads(await self.run("verify", proof, *options, *trust, "--json", offline=True))
+
+    async def run(self, *arguments: object, offline: bool = False) -> str:
+        """Prints a `twinledger` command, runs it in `folder`, and returns its output.
+
+        Unless it is `offline`, the command is told the devnet.
+
+        Raises:
+            LedgerError: its own error if it prints JSON, else INTERNAL; TimeoutError if it hangs.
+        """
+        if not offline:
+            arguments += ("--devnet", self.devnet.layout.path)
         words = self._announce(arguments)
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, *_COMMAND, *words),
@@ -223,11 +247,12 @@ class Stage:
         finally:
             if process.returncode is None:
                 process.kill()
-        result = CommandResult(await process.wait(), stdout.decode(), stderr.decode())
-        if check and result.returncode:
-            output = (result.stderr or result.stdout).strip()
-            raise LedgerError(Code.INTERNAL, f"{shlex.join([PROGRAM, *words])} failed: {output}")
-        return result
+        if await process.wait() == 0:
+            return stdout.decode()
+        output = (stderr or stdout).decode().strip()
+        if output.startswith("{"):
+            raise _error_of(json.loads(output))
+        raise LedgerError(Code.INTERNAL, f"{shlex.join([PROGRAM, *words])} failed: {output}")
 
     def start(self, *arguments: object, log: str, keep: bool = False) -> Process:
         """Prints a `twinledger` command and leaves it running until the story ends.
@@ -261,19 +286,34 @@ class Stage:
         """Returns the mirror once it has every earlier write; starts it if necessary.
 
         Raises:
-            LedgerError: CONNECTION_LOST if it stopped; MIRROR_NOT_READY if it is late.
+            LedgerError: CONNECTION_LOST if it stopped; INTERNAL if it is late.
         """
         layout, process = self.devnet.layout, self.devnet.mirror
         process.start(layout)
         async with self._client(layout.identity()) as ledger:
             height = await ledger.linearize()
         url = await asyncio.to_thread(process.wait, PATIENCE_SECONDS, caught_up=True)
-        mirror, deadline = MirrorClient(layout, url), time.monotonic() + PATIENCE_SECONDS
-        while (await mirror.get("/api/v1/status"))["height"] < height:
-            if time.monotonic() > deadline:
-                raise LedgerError(Code.MIRROR_NOT_READY, f"it has not reached block {height}")
-            await asyncio.sleep(_POLL_SECONDS)
+        mirror = MirrorClient(layout, url)
+
+        async def has_block() -> bool:
+            return bool((await mirror.get("/api/v1/status"))["height"] >= height)
+
+        await until(has_block, f"the mirror has not reached block {height}")
         return mirror
+
+
+async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:
+    """Waits for a condition; raises INTERNAL, with `otherwise`, if that takes too long."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not await condition():
+        if time.monotonic() > deadline:
+            raise LedgerError(Code.INTERNAL, otherwise)
+        await asyncio.sleep(_POLL_SECONDS)
+
+
+def _error_of(answer: Mapping[str, str]) -> LedgerError:
+    """Returns the error that a command or the mirror has written as JSON."""
+    return LedgerError(Code(answer["code"]), answer["message"].partition(": ")[2])
 
 
 def _node_of(layout: Layout, member: str) -> NodeEntry:

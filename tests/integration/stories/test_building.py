@@ -20,5 +20,6 @@ def test_the_order_of_blocks_and_not_the_written_dates_decides_who_pays(
         "contractor's fault, by the ledger's order": late,
         "proven offline: the designers pay for": early,
         "proven offline: the contractor pays for": late,
-        "revision that held at the first order": "A",
+        "revision A as the drawing at the first order": "accepted",
+        "revision B as the drawing at the first order": "FILE_DIFFERS",
     }

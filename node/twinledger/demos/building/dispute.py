@@ -8,8 +8,7 @@ ask the ledger and one that needs only a proof.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from twinledger.client import Ledger, Timestamp, TwinUpdate
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.client import Code, Ledger, LedgerError, Timestamp, TwinUpdate
 
 DEPTH: Final = "depth"
 """Desired, it is the design; reported, it is what was built."""

@@ -3,13 +3,13 @@
 It knows only what these three files use. A project would take IfcOpenShell, which is 55 MB.
 """
 
-import gzip
 import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
-from importlib.resources import files
 from typing import Any, Final
+
+from twinledger.demos.stage import read_data
 
 Point = tuple[float, ...]
 """x, y and z in millimetres."""
@@ -67,7 +67,7 @@ class Element:
 
 def published(firm: str) -> bytes:
     """Returns a firm's IFC file."""
-    return gzip.decompress((files(__package__) / "house" / f"{FILES[firm]}.gz").read_bytes())
+    return read_data("building", f"{FILES[firm]}.gz")
 
 
 def elements() -> list[Element]:

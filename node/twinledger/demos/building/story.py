@@ -1,24 +1,21 @@
 """Four firms build a house from one model, and its history decides who pays for wrong girders.
 
-The house is published (see house/README.md). The firms, their dates and their dispute are made up.
+The house is published (see data/README.md). The firms, their dates and their dispute are made up.
 On a girder's twin `desired` is the design, and `reported` is what was ordered and built.
 """
 
-import json
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from importlib.resources import files
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import Ledger, Operation, Permission, Rejected, operations, proofs
+from twinledger.client import Code, Ledger, Operation, Permission, operations, proofs
 from twinledger.demos.building import dispute, drawing, ifc
 from twinledger.demos.building.dispute import DEPTH, ORDERED
 from twinledger.demos.building.ifc import Element
-from twinledger.demos.stage import Ending, Figure, Stage, Story
-from twinledger.ledger.errors import Code
+from twinledger.demos.stage import ACCEPTED, Ending, Figure, Stage, Story
 
 FIRMS: Final = ("architect", "structure", "services", "contractor")
 READERS: Final = tuple(f"member:{firm}" for firm in FIRMS)
@@ -87,7 +84,7 @@ async def play(stage: Stage) -> Ending:
         drawings = await compare_drawings(project, early[0])
 
     refused = Figure("lone changes refused", await count_rejected(project), attempts)
-    return Ending([*shared, refused, *verdicts, *proven, drawings], f"/twins/{early[0].id}")
+    return Ending([*shared, refused, *verdicts, *proven, *drawings], f"/twins/{early[0].id}")
 
 
 def names(girders: Sequence[Element]) -> str:
@@ -98,7 +95,7 @@ def names(girders: Sequence[Element]) -> str:
 async def share_model(project: Project) -> None:
     """Has each designing firm create its elements, which it then owns, and attach its IFC file."""
     architect = project.firms["architect"]
-    await architect.models.add(*json.loads((files(__package__) / "models.json").read_text()))
+    await architect.models.add(Path(__file__).with_name("models.json"))
     everyone_reads = operations.rule("everyone", [Permission.READ])
     await architect.submit(
         operations.create_twin("house", model=model("House"), set={"name": "Single-family house"}),
@@ -212,7 +209,7 @@ async def change_alone(project: Project, girder: Element) -> int:
         "The engineer lifts the sign-off": engineer.access.lift(girder.id, path="desired"),
     }
     for what, attempt in attempts.items():
-        await narrate(project.stage, what, attempt)
+        await project.stage.attempt(what, attempt)
     return len(attempts)
 
 
@@ -220,18 +217,8 @@ async def rewrite_order(project: Project, girder: Element) -> int:
     """Has the engineer try to change the contractor's order. Returns the number of attempts."""
     engineer = await project.client("structure")
     attempt = engineer.twins.update(girder.id, delete=[ORDERED])
-    await narrate(project.stage, "The engineer deletes the contractor's order", attempt)
+    await project.stage.attempt("The engineer deletes the contractor's order", attempt)
     return 1
-
-
-async def narrate(stage: Stage, what: str, attempt: Awaitable[object]) -> None:
-    """Says whether the ledger accepts an attempt."""
-    try:
-        await attempt
-    except Rejected as error:
-        stage.say(f"{what}: refused, {error.code.name}.")
-    else:
-        stage.say(f"{what}: accepted.")
 
 
 async def count_rejected(project: Project) -> int:
@@ -285,8 +272,7 @@ async def adjudicate(
         proof = f"{girder.id}.proof"
         history = await project.firms["contractor"].prove(proofs.history(girder.id))
         history.save(stage.folder / proof)
-        result = await stage.run("verify", proof, *anchor(stage), "--json")
-        pays = dispute.contractor_pays_by_proof(girder.id, result.json()["facts"])
+        pays = dispute.contractor_pays_by_proof(girder.id, (await stage.verify(proof))["facts"])
         stage.say(f"{girder.id}: the {'contractor pays' if pays else 'designers pay'}.")
         at_fault.append("contractor" if pays else "designers")
     return [
@@ -295,25 +281,17 @@ async def adjudicate(
     ]
 
 
-async def compare_drawings(project: Project, girder: Element) -> Figure:
+async def compare_drawings(project: Project, girder: Element) -> list[Figure]:
     """Checks both sides' drawings against the proof of the one that held at the order."""
-    stage, matching = project.stage, list[str]()
+    stage, figures = project.stage, []
     order, _ = await dispute.first_order(project.firms["contractor"], girder.id)
-    proof = "drawing.proof"
-    question = (girder.id, "--file", DRAWING, "--at", order.origin.height)
-    caller = ("--devnet", stage.devnet.layout.path, "--as", "contractor/admin")
-    await stage.run("twin", "prove", *question, "--out", proof, *caller)
-    for revision in "AB":
-        sheet = sheet_path(project, girder, revision)
-        result = await stage.run("verify", proof, *anchor(stage), "--file", sheet, check=False)
-        stage.say(f"Revision {revision}: {'NOT PROVEN' if result.returncode else 'proven'}.")
-        matching += [] if result.returncode else [revision]
-    return Figure("revision that held at the first order", " and ".join(matching), "A")
-
-
-def anchor(stage: Stage) -> tuple[str, str]:
-    """Returns the option with all that the adjudicator trusts: the chain id, from the contract."""
-    return "--chain-id", stage.devnet.layout.chain_id.hex()
+    question = (girder.id, "--file", DRAWING, "--at", order.origin.height, "--out", "drawing.proof")
+    await stage.run("twin", "prove", *question, "--as", "contractor/admin")
+    for revision, expected in {"A": ACCEPTED, "B": "FILE_DIFFERS"}.items():
+        check = stage.verify("drawing.proof", "--file", sheet_path(project, girder, revision))
+        name = f"revision {revision} as the drawing at the first order"
+        figures.append(Figure(name, await stage.attempt(f"Revision {revision}", check), expected))
+    return figures
 
 
 STORY: Final = Story("One house, four firms, one dispute", FIRMS, play)

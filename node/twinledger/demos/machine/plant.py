@@ -1,11 +1,9 @@
 """The plant's own equipment: an MQTT broker, a sensor that publishes to it, and the connector."""
 
-import asyncio
 import json
 import os
 import shutil
 import subprocess
-import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,7 +14,7 @@ from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion
 
 from twinledger.demos.machine.readings import Reading
-from twinledger.demos.stage import PATIENCE_SECONDS, Stage
+from twinledger.demos.stage import Stage, until
 from twinledger.devnet.creation import free_ports
 from twinledger.devnet.layout import profile_path
 from twinledger.devnet.process import Process
@@ -29,7 +27,6 @@ allow_anonymous true
 max_queued_messages 0
 set_tcp_nodelay true
 """
-_POLL_SECONDS: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,16 +44,15 @@ class Plant:
             self._sensor.publish(f"plant/{machine}/temperature", payload, qos=1)
 
     async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
-        """Waits for the connector to bring something about.
+        """Waits for the connector to bring something about; INTERNAL if it stops or is late."""
+        failure = f"the connector does not deliver; see {self._log}"
 
-        Raises:
-            LedgerError: INTERNAL if it has stopped or is late.
-        """
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not await condition():
-            if not self._connector.runs or time.monotonic() > deadline:
-                raise LedgerError(Code.INTERNAL, f"the connector does not deliver; see {self._log}")
-            await asyncio.sleep(_POLL_SECONDS)
+        async def holds() -> bool:
+            if not self._connector.runs:
+                raise LedgerError(Code.INTERNAL, failure)
+            return await condition()
+
+        await until(holds, failure)
 
 
 def broker_program() -> str:

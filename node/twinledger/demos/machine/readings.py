@@ -1,13 +1,11 @@
 """The published readings of a machine, and its incidents. data/README.md names the source."""
 
 import csv
-import gzip
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final, NamedTuple
 
-_FILE: Final = Path(__file__).with_name("data") / "temperature.csv.gz"
+from twinledger.demos.stage import read_data
 
 
 class Reading(NamedTuple):
@@ -31,9 +29,8 @@ _SHORT_FORM: Final = (_time("2014-01-18"), _time("2014-02-10"))
 
 def load_readings(*, short: bool) -> list[Reading]:
     """Returns the readings in the file's order; the short form has the last two incidents."""
-    with gzip.open(_FILE, "rt") as file:
-        rows = csv.DictReader(file)
-        readings = [Reading(_time(row["timestamp"]), float(row["value"])) for row in rows]
+    rows = csv.DictReader(read_data("machine", "temperature.csv.gz").decode().splitlines())
+    readings = [Reading(_time(row["timestamp"]), float(row["value"])) for row in rows]
     start, end = _SHORT_FORM
     return [each for each in readings if not short or start <= each.time < end]
 

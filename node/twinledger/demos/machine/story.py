@@ -136,12 +136,10 @@ class Analyst:
 
 
 async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:
-    """Exports the machine's whole history, and verifies it as it is and with one bit changed."""
-    layout = stage.devnet.layout
+    """Exports the machine's whole history, and verifies it as it is and with a changed reading."""
     proof, forged = stage.folder / "passport.proof", stage.folder / "forged.proof"
-    await stage.run("twin", "prove", MACHINE, "--history", "--out", proof, "--devnet", layout.path)
-    trust = ("--chain-id", layout.chain_id.hex(), "--json")
-    verdict = (await stage.run("verify", proof, *trust)).json()
+    await stage.run("twin", "prove", MACHINE, "--history", "--out", proof)
+    verdict = await stage.verify(proof.name)
     stage.say(verdict["summary"][0])
     operations = [each["operation"] for each in verdict["facts"]["updates"]]
     proven = [
@@ -156,11 +154,11 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     coldest = min(proven)
     stage.say(f"Somebody changes the lowest reading in the file from {coldest:.1f} to 85.0.")
     forged.write_bytes(proof.read_bytes().replace(pack("<d", coldest), pack("<d", 85.0)))
-    refusal = await stage.run("verify", forged, *trust, check=False)
+    refusal = await stage.attempt("The forged passport", stage.verify(forged.name))
     return [
         Figure("readings in the verified passport", len(proven), len(readings)),
         Figure("work orders in it", events, cold_spells(readings)),
-        Figure("a forged passport is refused", '"proven": false' in refusal.stderr, expected=True),
+        Figure("a forged passport", refusal, "PROOF_INVALID"),
     ]
 
 

@@ -3,8 +3,9 @@
 import csv
 import random
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
+
+from twinledger.demos.stage import read_data
 
 BAD_LOT: Final = "lot-B"
 
@@ -84,8 +85,7 @@ def make_fleet(*, short: bool) -> Fleet:
 
 
 def _cars(inflators: list[str]) -> list[Car]:
-    lines = Path(__file__).with_name("vehicles.csv").read_text(encoding="utf-8").splitlines()
-    kinds = list(csv.DictReader(line for line in lines if not line.startswith("#")))
+    kinds = list(csv.DictReader(read_data("parts", "vehicles.csv").decode().splitlines()))
     cars = []
     for number, inflator in enumerate(inflators):
         kind = kinds[number % len(kinds)]

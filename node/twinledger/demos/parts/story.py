@@ -5,12 +5,11 @@ Relationships point where a defect spreads: a lot `contains` inflators, and an i
 be proven complete. With the usual arrows, from a car to its parts, it could not.
 """
 
-import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
-from twinledger.client import Ledger, Operation, Permission, Rejected, Wait, proofs
+from twinledger.client import Ledger, Operation, Permission, Wait, proofs
 from twinledger.client import operations as op
 from twinledger.demos.parts.fleet import BAD_LOT, Car, Fleet, Repair, inflators_of, make_fleet
 from twinledger.demos.parts.joining import join
@@ -55,22 +54,18 @@ async def play(stage: Stage) -> Ending:
         await commit(newcomer, [shipment(NEW_LOT, new_inflators, NEWCOMER)])
 
     with stage.step(f"{BAD_LOT} is defective, and the supplier tries to make it smaller"):
-        shrinking = await shrink_lot(supplier, fleet.lots[BAD_LOT][-1])
-        stage.say(f"The ledger answers {shrinking}: the maker would have to sign too.")
+        removal = supplier.twins.unrelate(BAD_LOT, "contains", fleet.lots[BAD_LOT][-1])
+        shrinking = await stage.attempt("Without the maker's signature", removal)
         recalled_at = await commit(supplier, [op.update_twin(BAD_LOT, set={"state": "recalled"})])
     with stage.step("The maker writes one file, and the authority checks it offline"):
-        source = ("--at", recalled_at, "--devnet", stage.devnet.layout.path)
-        await stage.run("twin", "prove", BAD_LOT, "--trace", "--out", "recall.proof", *source)
-        trust = ("--chain-id", stage.devnet.layout.chain_id.hex(), "--json")
-        page = ("--html", "recall.html")
-        verdict = (await stage.run("verify", "recall.proof", *page, *trust)).json()
+        question = (BAD_LOT, "--trace", "--at", recalled_at)
+        await stage.run("twin", "prove", *question, "--out", "recall.proof")
+        verdict = await stage.verify("recall.proof", "--html", "recall.html")
         stage.say(verdict["summary"][0])
         recalled = verdict["facts"]["twins"]
     with stage.step("Had the maker dropped a car from the file, the check would say so"):
         drop_twin(stage.folder / "recall.proof", min(cars_in(recalled)), "shortened.proof")
-        refusal = await stage.run("verify", "shortened.proof", *trust, check=False)
-        error = json.loads(refusal.stderr) if refusal.returncode else {"code": "accepted"}
-        stage.say(f"{error['code']}: {error.get('message', '')}")
+        shortened = await stage.attempt("The shortened file", stage.verify("shortened.proof"))
     with stage.step("The garage fits the second supplier's inflators into the recalled cars"):
         repaired_at = await commit(garage, map(replacement, remedies(recalled, new_inflators)))
 
@@ -79,7 +74,7 @@ async def play(stage: Stage) -> Ending:
         [
             *recall_figures(fleet, recalled, await trace(maker, BAD_LOT, built_at)),
             Figure("the supplier shrinks the lot", shrinking, "SIGN_OFF_MISSING"),
-            Figure("a file that lacks one car", error["code"], "TRACE_INCOMPLETE"),
+            Figure("a file that lacks one car", shortened, "TRACE_INCOMPLETE"),
             Figure("members", members, len(STORY.members) + 1),
             *await remedy_figures(fleet, maker, repaired_at),
         ],
@@ -155,18 +150,6 @@ async def commit(ledger: Ledger, transactions: Iterable[Any]) -> int:
     """Sends independent transactions; returns the height at which all are certified."""
     results = [each async for each in ledger.submit_many(transactions, wait=Wait.CERTIFIED)]
     return max(each.receipt.height for each in results)
-
-
-# Two attempts to cheat.
-
-
-async def shrink_lot(supplier: Ledger, inflator: str) -> str:
-    """Tries to take an inflator out of the bad lot; returns the ledger's answer."""
-    try:
-        await supplier.twins.unrelate(BAD_LOT, "contains", inflator)
-    except Rejected as error:
-        return error.code.value
-    return "accepted"
 
 
 def drop_twin(file: Path, twin_id: str, copy: str) -> None:

@@ -2,14 +2,14 @@
 
 import csv
 import io
-import lzma
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
-from pathlib import Path
 from statistics import median
 from typing import Final
+
+from twinledger.demos.stage import read_data
 
 WINDOW_SECONDS: Final = 20
 _BEAT_SECONDS_MIN: Final = 0.33
@@ -57,9 +57,8 @@ class Window:
 
 
 def load_windows() -> list[Window]:
-    """Returns the recording, cut into windows; `recording.license` names its source."""
-    raw = lzma.decompress(Path(__file__).with_name("recording.csv.xz").read_bytes())
-    _, *rows = csv.reader(raw.decode().splitlines())
+    """Returns the recording, cut into windows; data/README.md names its source."""
+    _, *rows = csv.reader(read_data("patient", "recording.csv.xz").decode().splitlines())
     span = datetime.fromisoformat(rows[-1][0]) - datetime.fromisoformat(rows[0][0])
     rate_hz, levels = len(rows) / span.total_seconds(), [int(level) for _, level in rows]
     size = round(WINDOW_SECONDS * rate_hz)

@@ -10,7 +10,7 @@ from typing import Final
 
 from twinledger.client import Code, Ledger, Permission
 from twinledger.demos.patient.recording import WINDOW_SECONDS, Window, load_windows
-from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
+from twinledger.demos.stage import ACCEPTED, PATIENCE_SECONDS, Ending, Figure, Stage, Story
 
 MEMBERS: Final = ("clinic", "insurer", "maker")
 DOCTOR: Final = "clinic/doctor"
@@ -19,6 +19,7 @@ ASSESSOR: Final = "insurer/assessor"
 SALES: Final = "insurer/sales"
 INSURED: Final = f"identity:{ASSESSOR}"
 PULSE: Final = "reported/pulse"
+HIS: Final = "the other patient's"
 _REFUSALS: Final = {
     Code.NOT_A_READER,
     Code.CONTENT_ERASED,
@@ -66,41 +67,27 @@ async def play(stage: Stage) -> Ending:
         await _report(monitor, ben, ben.windows, readers=["member:clinic", INSURED])
         await doctor.linearize()
         await doctor.content.attach(ben.twin, ben.windows[-1].picture(), name="pulse-wave.png")
+        held = len(shared) + len(ben.windows)
         figures = [
-            Figure(
-                "pulses that the assessor reads", await _read(stage, ASSESSOR, ada), len(shared)
-            ),
-            Figure("  the insurer's sales staff", await _read(stage, SALES, ada), 0),
-            Figure("  the admin of the monitor's maker", await _read(stage, "maker/admin", ada), 0),
-            Figure(
-                "values on the insurer's disk",
-                _keys(stage, "insurer"),
-                len(shared) + len(ben.windows),
-            ),
+            await _reads("pulses that the assessor reads", stage, ASSESSOR, ada, len(shared)),
+            await _reads("  the insurer's sales staff", stage, SALES, ada, 0),
+            await _reads("  the admin of the monitor's maker", stage, "maker/admin", ada, 0),
+            Figure("values on the insurer's disk", _keys(stage, "insurer"), held),
             Figure("  on the maker's", _keys(stage, "maker"), 0),
         ]
 
     with stage.step(f"{ada.name} ends her consent today; the treatment goes on"):
         figures += await _end_consent(stage, clinic, monitor, ada, ada.windows[len(shared) :])
-        figures.append(
-            Figure(
-                "  values on the insurer's disk",
-                _keys(stage, "insurer"),
-                len(ben.windows),
-                "the other patient's",
-            )
-        )
+        kept = len(ben.windows)
+        figures += [Figure("  values on the insurer's disk", _keys(stage, "insurer"), kept, HIS)]
 
     with stage.step("She is discharged, and asks for everything to be erased"):
         figures += await _erase(stage, doctor, ada)
-        figures.append(
-            Figure(
-                "pulses of the other patient",
-                await _read(stage, DOCTOR, ben),
-                len(ben.windows),
-                "untouched",
-            )
-        )
+        figures += [
+            # His name and his picture are values too.
+            Figure("values on the clinic's disk", _keys(stage, "clinic"), kept + 2, HIS),
+            await _reads("pulses of the other patient", stage, DOCTOR, ben, kept),
+        ]
     return Ending(figures, view=f"/twins/{ben.twin}")
 
 
@@ -127,43 +114,37 @@ async def _end_consent(
     stage: Stage, clinic: Ledger, monitor: Ledger, patient: Patient, later: Sequence[Window]
 ) -> list[Figure]:
     await _consent(clinic, patient, until=datetime.now(UTC))
-    expired = await _read(stage, ASSESSOR, patient)
+    expired = await _reads("after consent: the assessor reads", stage, ASSESSOR, patient, 0)
     stage.say("The insurer's node now refuses its assessor. But it still has the values.")
     await clinic.content.unshare(patient.twin, "pulse", [INSURED])
     await clinic.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
     stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
     await _report(monitor, patient, later, readers=["member:clinic"])
     return [
-        Figure("after consent: the assessor reads", expired, 0),
-        Figure("  the insurer's admin", await _read(stage, "insurer/admin", patient), 0),
-        Figure("  the doctor", await _read(stage, DOCTOR, patient), len(patient.windows)),
+        expired,
+        await _reads("  the insurer's admin", stage, "insurer/admin", patient, 0),
+        await _reads("  the doctor", stage, DOCTOR, patient, len(patient.windows)),
     ]
 
 
 async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]:
-    devnet = ("--devnet", stage.devnet.layout.path)
-    await stage.run("twin", "erase", patient.twin, "--all", "--yes", "--as", DOCTOR, *devnet)
+    await stage.run("twin", "erase", patient.twin, "--all", "--yes", "--as", DOCTOR)
     await doctor.linearize()
     statuses = await doctor.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
     owed = sum(holder.owes_deletion for status in statuses for holder in status.holders)
-    await stage.run("twin", "prove", patient.twin, "--history", "--out", "history.proof", *devnet)
-    chain_id = stage.devnet.layout.chain_id.hex()
-    verdict = await stage.run("verify", "history.proof", "--chain-id", chain_id, check=False)
+    await stage.run("twin", "prove", patient.twin, "--history", "--out", "history.proof")
+    verdict = await stage.attempt("Her history", stage.verify("history.proof"))
     return [
-        Figure(
-            "after erasure: the clinic reads",
-            await _read(stage, "clinic/admin", patient),
-            0,
-        ),
+        await _reads("after erasure: the clinic reads", stage, "clinic/admin", patient, 0),
         Figure("deletions not confirmed by signature", owed, 0),
         Figure("files on any node that hold her name", _files_with(stage, patient.name), 0),
         Figure("  her twin's id", _files_with(stage, patient.twin), note="the id stays for ever"),
-        Figure("her history, checked offline", verdict.stdout.partition("\n")[0], "PROVEN"),
+        Figure("her history, checked offline", verdict, ACCEPTED),
     ]
 
 
-async def _read(stage: Stage, identity: str, patient: Patient) -> int:
-    """Returns how many pulses an identity can read that are the ones in the recording."""
+async def _reads(name: str, stage: Stage, identity: str, patient: Patient, expected: int) -> Figure:
+    """Counts the pulses that an identity can read and that are the ones in the recording."""
     clinic, reader = await stage.connect("clinic/admin"), await stage.connect(identity)
     # Every member sees that there are versions, so the reader asks its node for each of them.
     updates = [each async for each in clinic.twins.history(patient.twin)]
@@ -174,10 +155,8 @@ async def _read(stage: Stage, identity: str, patient: Patient) -> int:
     for each in opened:
         if each.error and each.error.code not in _REFUSALS:
             raise each.error
-    return sum(
-        each.has_value and each.value == window.pulse
-        for each, window in zip(opened, patient.windows, strict=False)
-    )
+    pairs = zip(opened, patient.windows, strict=False)
+    return Figure(name, sum(one.has_value and one.value == w.pulse for one, w in pairs), expected)
 
 
 def _keys(stage: Stage, member: str) -> int:
