@@ -1,6 +1,6 @@
 # A single plain file for readers of the specification: no types, and its numbers written out.
 # ruff: noqa: ANN001, ANN201, B905, C408, D103, INP001, N818, PLR2004, PLW2901, PTH123, RUF007, T201
-"""Verifies a twinledger proof bundle, using only the standard library and PyNaCl.
+"""Verifies a twinledger proof bundle or trace, using only the standard library and PyNaCl.
 
     python verify.py FILE CHAIN_ID             for a bundle anchored at genesis
     python verify.py FILE --trusted-head FILE  for one anchored at a head that was verified before
@@ -29,7 +29,7 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 MAX_BYTES, MAX_NOTE, MAX_LINES, MAX_DEPTH = 16 << 20, 1 << 20, 128, 16
-FIRST_LINE = b"twinledger-proof/v1\n"
+FIRST_LINE, TRACE_LINE = b"twinledger-proof/v1\n", b"twinledger-trace/v1\n"
 
 
 class Refused(Exception):
@@ -1036,6 +1036,30 @@ def verify(raw, chain=None, trusted=None):
     return new_trust
 
 
+def verify_trace(raw, chain=None, trusted=None):
+    """Verifies a trace. Returns the ids of its twins, nearest first."""
+    name = "PROOF_MALFORMED"
+    need(len(raw) <= MAX_BYTES and raw.startswith(TRACE_LINE), name)
+    bundles, end = read_value(raw, len(TRACE_LINE))
+    check_form(bundles, [bytes])
+    need(end == len(raw) and 0 < len(bundles) <= 2000, name)
+    for each in bundles:
+        verify(each, chain, trusted)
+    claims = [read_bundle(each)["claim"] for each in bundles]
+    need(all(claim["kind"] == "twin" for claim in claims), "PROOF_INVALID")
+    need(len({claim["twin"]["block"]["header"] for claim in claims}) == 1, "PROOF_INVALID")
+    unreached = {claim["id"]: claim for claim in claims}
+    proven, reached = set(unreached), [unreached.pop(claims[0]["id"])]
+    for claim in reached:
+        for key in (leaf["key"] for leaf in claim["leaves"]):
+            if key.startswith(b"relationship/"):
+                target = text(key.rpartition(b"/")[2])
+                need(target in proven, "TRACE_INCOMPLETE")
+                reached += [unreached.pop(target)] if target in unreached else []
+    need(len(reached) == len(claims), "PROOF_INVALID")
+    return [claim["id"] for claim in reached]
+
+
 def advanced(trust, claim, head):
     signers = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
     need(signers["number"] - trust["set"]["number"] in (0, 1), "PROOF_MEMBERS")
@@ -1102,9 +1126,16 @@ def main(arguments):
             return 2
         raw = read_file(arguments[0])
         if arguments[1] == "--trusted-head":
-            verify(raw, None, trusted_head(read_file(arguments[2])))
+            anchor = None, trusted_head(read_file(arguments[2]))
         else:
-            verify(raw, bytes.fromhex(arguments[1]))
+            anchor = bytes.fromhex(arguments[1]), None
+        if raw.startswith(TRACE_LINE):
+            first, *others = verify_trace(raw, *anchor)
+            need(not rest, "NO_FILE_PROVEN")
+            subject = f"trace, from {first!r} to exactly {sorted(others)}"
+        else:
+            verify(raw, *anchor)
+            subject = about(raw)
         if rest:
             check_file(raw, rest[1])
     except Refused as refused:
@@ -1113,7 +1144,7 @@ def main(arguments):
     except (IndexError, ValueError, OSError) as error:
         print(f"{error}\n{__doc__}")
         return 2
-    print("PROVEN:", about(raw))
+    print("PROVEN:", subject)
     return 0
 
 

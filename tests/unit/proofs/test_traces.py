@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from tests.unit.execution.chain import MAKER
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.services.test_proving import Ledger
-from tests.unit.proofs.test_corruption import reference_verdict
+from tests.unit.proofs.test_corruption import REFERENCE
 from twinledger.cli.verify import verify as verify_command
 from twinledger.client import operations as op
 from twinledger.client import proofs
@@ -41,6 +41,7 @@ def ledger(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ledger]:
         op.relate("a", "from", "lot"),
     )
     made.commit(op.relate("b", "fittedIn", "car-2"))
+    made.commit(op.create_twin("b2"), op.retire_twin("b", successor="b2"))
     yield made
     made.stored.close()
 
@@ -57,6 +58,13 @@ def trace(ledger: Ledger, at: int | None = None) -> proofs.Proof:
     return asyncio.run(whole_traces.prove_trace(proofs.trace("lot", at=at), prove))
 
 
+def both_refuse(raw: bytes, chain_id: bytes | None, code: Code) -> None:
+    with refused(code):
+        verify_trace(raw, chain_id)
+    with pytest.raises(REFERENCE.Refused, match=code.value):
+        REFERENCE.verify_trace(raw, chain_id)
+
+
 def test_a_trace_has_every_twin_downstream_once_also_on_a_cycle(ledger: Ledger):
     proof = trace(ledger)
     proven = verify_trace(proof.raw, ledger.genesis.chain_id)
@@ -69,9 +77,14 @@ def test_a_trace_has_every_twin_downstream_once_also_on_a_cycle(ledger: Ledger):
     assert '2 have the model "Car": car-1 and car-2.' in proven.summary
 
 
-def test_the_reference_verifier_accepts_each_part(ledger: Ledger):
-    parts = decode_trace(trace(ledger).raw)
-    assert {reference_verdict(each, ledger.genesis.chain_id, None) for each in parts} == {"PROVEN"}
+def test_a_successor_that_may_lead_to_more_cars_is_named(ledger: Ledger):
+    assert "b was retired and replaced by b2, which is not in" in trace(ledger).proven.summary[2]
+
+
+def test_the_reference_verifier_lists_the_same_twins(ledger: Ledger, tmp_path: Path, capsys):
+    (file := tmp_path / "lot.proof").write_bytes(trace(ledger).raw)
+    assert REFERENCE.main([str(file), ledger.genesis.chain_id.hex()]) == 0
+    assert capsys.readouterr().out == f"PROVEN: trace, from 'lot' to exactly {REACHED[1:]}\n"
 
 
 def test_a_trace_of_an_earlier_block_names_that_block(ledger: Ledger):
@@ -90,6 +103,7 @@ def test_the_command_names_any_twin_that_was_dropped(ledger: Ledger, tmp_path: P
     assert result.exit_code == 1
     assert "TRACE_INCOMPLETE" in result.stderr
     assert f"leads to {dropped}, which is not in the file" in result.stderr
+    both_refuse(encode_trace(parts), ledger.genesis.chain_id, Code.TRACE_INCOMPLETE)
 
 
 @pytest.mark.parametrize(
@@ -102,31 +116,26 @@ def test_a_car_cannot_be_hidden_behind_another_proof_of_its_part(
 ):
     lot, a, _, car, _ = decode_trace(trace(ledger).raw)
     forged = encode_trace([lot, a, answer(ledger, stand_in).raw, car])
-    with refused(Code.PROOF_INVALID):
-        verify_trace(forged, ledger.genesis.chain_id)
+    both_refuse(forged, ledger.genesis.chain_id, Code.PROOF_INVALID)
 
 
 @pytest.mark.parametrize("surplus", ["plant", "car-1"])
 def test_no_twin_can_be_added(ledger: Ledger, surplus: str):
     parts = [*decode_trace(trace(ledger).raw), answer(ledger, proofs.twin(surplus)).raw]
-    with refused(Code.PROOF_INVALID):
-        verify_trace(encode_trace(parts), ledger.genesis.chain_id)
+    both_refuse(encode_trace(parts), ledger.genesis.chain_id, Code.PROOF_INVALID)
 
 
 def test_a_trace_needs_the_right_chain_id(ledger: Ledger):
     raw = trace(ledger).raw
-    with refused(Code.PROOF_NOT_ANCHORED):
-        verify_trace(raw, None)
-    with refused(Code.PROOF_WRONG_CHAIN):
-        verify_trace(raw, bytes(32))
+    both_refuse(raw, None, Code.PROOF_NOT_ANCHORED)
+    both_refuse(raw, bytes(32), Code.PROOF_WRONG_CHAIN)
 
 
 @pytest.mark.parametrize(
     "content", [[], [1], {}, [b"x"], [b""] * (TWINS_MAX + 1)], ids=lambda each: str(each)[:8]
 )
 def test_a_file_that_is_no_list_of_proofs_is_malformed(content: CanonicalValue):
-    with refused(Code.PROOF_MALFORMED):
-        verify_trace(FIRST_LINE + encode(content), bytes(32))
+    both_refuse(FIRST_LINE + encode(content), bytes(32), Code.PROOF_MALFORMED)
 
 
 @pytest.mark.parametrize("limit", ["TWINS_MAX", "MAX_BYTES"])

@@ -159,6 +159,13 @@ def _trace(header: BlockHeader, facts: Facts) -> Iterator[str]:
         f" {plural(len(reached), 'other twin', 'other twins')}, directly or through others."
         " None is left out."
     )
+    proven = {twin["id"] for twin in facts["twins"]}
+    for twin in facts["twins"]:
+        if twin["successor"] and twin["successor"] not in proven:
+            yield (
+                f"But {name(twin['id'])} was retired and replaced by {name(twin['successor'])},"
+                " which is not in this file. Ask for a trace of that twin too."
+            )
     by_model: dict[str, list[str]] = {}
     for twin in reached:
         by_model.setdefault(twin["model"], []).append(twin["id"])
