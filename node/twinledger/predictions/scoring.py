@@ -7,9 +7,10 @@ nothing.
 
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from operator import attrgetter
+from operator import attrgetter, mul
 from statistics import fmean
 from typing import Final, NamedTuple
 
@@ -40,7 +41,7 @@ class ComparedPoint:
 
     time_us: int
     predicted: float
-    actual: float | None
+    actual: Recorded | None
     baseline: float | None
     hindsight: bool
 
@@ -50,7 +51,8 @@ class ForecastScore:
     """The errors of forecasts. Each is None until a point has been compared.
 
     Attributes:
-        compared: The points whose outcome reached the ledger after them. Only these count.
+        compared: The readings that reached the ledger after a point for them. Only these count,
+            and each the same, or many points for one easy reading would drown all errors.
         hindsight: The points that came too late to count.
         waiting: The points without a reading.
         mae: The mean absolute error.
@@ -87,7 +89,7 @@ def compare(
         yield ComparedPoint(
             time_us,
             predicted,
-            None if nearest is None else nearest.number,
+            nearest,
             None if newest is None else newest.number,
             hindsight=newest is not None and outcome_us <= newest.time_us,
         )
@@ -107,21 +109,24 @@ def score_forecasts(points: Sequence[ComparedPoint]) -> ForecastScore:
     """Returns the score of the points of one or more forecasts."""
     foreseen = [each for each in points if not each.hindsight]
     outcomes = [(each, each.actual) for each in foreseen if each.actual is not None]
-    counts = len(outcomes), len(points) - len(foreseen), len(foreseen) - len(outcomes)
+    shared = Counter(actual for _, actual in outcomes)
+    counts = len(shared), len(points) - len(foreseen), len(foreseen) - len(outcomes)
     if not outcomes:
         return ForecastScore(*counts)
-    errors = [each.predicted - actual for each, actual in outcomes]
-    pairs = [
-        (abs(each.predicted - actual), abs(each.baseline - actual))
-        for each, actual in outcomes
-        if each.baseline is not None
-    ]
-    own, naive = sum(pair[0] for pair in pairs), sum(pair[1] for pair in pairs)
+    errors = [each.predicted - actual.number for each, actual in outcomes]
+    weights = [1 / shared[actual] for _, actual in outcomes]
+    own = naive = 0.0
+    for (each, actual), error, weight in zip(outcomes, errors, weights, strict=True):
+        if each.baseline is not None:
+            own += weight * abs(error)
+            naive += weight * abs(each.baseline - actual.number)
+    # Squares could overflow.
+    norm = math.hypot(*map(mul, errors, map(math.sqrt, weights)))
     return ForecastScore(
         *counts,
-        mae=fmean(map(abs, errors)),
-        rmse=math.hypot(*errors) / math.sqrt(len(errors)),  # squares could overflow
-        bias=fmean(errors),
+        mae=fmean([*map(abs, errors)], weights),
+        rmse=norm / math.sqrt(len(shared)),
+        bias=fmean(errors, weights),
         skill=1 - own / naive if naive and math.isfinite(own / naive) else None,
     )
 
@@ -134,7 +139,7 @@ class ScoredEvent:
         time_us: Its time.
         lead_us: The time since the first high score in the window before it; None without one.
             Only scores that reached the ledger before the event count.
-        hindsight: Whether all scores in that window reached the ledger after the event.
+        hindsight: Whether the ledger had it before the first of the predictions.
     """
 
     time_us: int
@@ -147,10 +152,10 @@ class AnomalyScore:
     """The record of anomaly scores. An alarm is a high score, with all others within one window.
 
     Attributes:
-        events: The events that have a score in the window before them.
+        events: The events from the first score to one window after the last.
         caught: Those that an alarm announced.
-        missed: Those that none announced, although scores came in time.
-        hindsight: Those that the ledger had before their scores.
+        missed: The others since the first prediction, also if their scores were late or left out.
+        hindsight: Those that the ledger had before the first prediction.
         mean_lead_us: The mean lead of the caught ones; None if there are none.
         alarms_us: The beginning of each alarm.
         false_alarms: The alarms that no event followed within the window.
@@ -167,14 +172,13 @@ class AnomalyScore:
     waiting: int
 
 
-class _Score(NamedTuple):
+class _HighScore(NamedTuple):
     time_us: int
     height: int
-    is_high: bool
 
 
 def score_anomalies(
-    predictions: Iterable[tuple[int, Prediction]],
+    predictions: Sequence[tuple[int, Prediction]],
     events: Sequence[Recorded],
     window_us: int,
     until_us: int,
@@ -182,23 +186,27 @@ def score_anomalies(
     """Returns the record of anomaly scores.
 
     Args:
-        predictions: Each with the height of its block.
-        events: The real events, ordered by time and then as recorded.
+        predictions: At least one, each with the height of its block.
+        events: The real events in their period, ordered by time and then as recorded.
         window_us: How soon an event must follow an alarm.
         until_us: The time of the target's newest reading.
     """
-    scores = sorted(
-        _Score(time_us, height, each.threshold is not None and value >= each.threshold)
+    highs = sorted(
+        _HighScore(time_us, height)
         for height, each in predictions
         for time_us, value in zip(each.times_us, each.values, strict=True)
+        if each.threshold is not None and value >= each.threshold
     )
+    began = min(height for height, _ in predictions)
     # An event that is recorded again is neither another event nor news.
     distinct = sorted({each.time_us: each for each in reversed(events)}.values())
-    judged = (_judged(event, scores, window_us) for event in distinct)
-    scored = tuple(each for each in judged if each is not None)
+    scored = tuple(
+        ScoredEvent(event.time_us, _lead_us(event, highs, window_us), event.height <= began)
+        for event in distinct
+    )
     leads_us = [each.lead_us for each in scored if each.lead_us is not None]
     hindsight = sum(each.hindsight for each in scored)
-    alarms = _alarms(scores, window_us)
+    alarms = _alarms([each for each in highs if not _is_late(each, distinct, window_us)], window_us)
     unanswered_us = [
         last_us + window_us
         for first_us, last_us in alarms.items()
@@ -218,25 +226,33 @@ def score_anomalies(
     )
 
 
-def _judged(event: Recorded, scores: Sequence[_Score], window_us: int) -> ScoredEvent | None:
-    """Returns an event's verdict; None if there is no score in the window before it."""
-    start = bisect_left(scores, event.time_us - window_us, key=_time_of)
-    before = scores[start : bisect_right(scores, event.time_us, key=_time_of)]
-    if not before:
-        return None
-    timely = [each for each in before if each.height < event.height]
-    lead_us = next((event.time_us - each.time_us for each in timely if each.is_high), None)
-    return ScoredEvent(event.time_us, lead_us, hindsight=not timely)
+def _lead_us(event: Recorded, highs: Sequence[_HighScore], window_us: int) -> int | None:
+    """Returns the time since the first high score that announced an event; None without one."""
+    start = bisect_left(highs, event.time_us - window_us, key=_time_of)
+    before = highs[start : bisect_right(highs, event.time_us, key=_time_of)]
+    return next(
+        (event.time_us - time_us for time_us, height in before if height < event.height), None
+    )
 
 
-def _alarms(scores: Sequence[_Score], window_us: int) -> dict[int, int]:
+def _is_late(high: _HighScore, events: Sequence[Recorded], window_us: int) -> bool:
+    """Returns whether the ledger already had the last event that a high score warns of.
+
+    Such a score is no alarm, or it could afterwards stretch a false alarm to reach the event.
+    """
+    end = bisect_right(events, high.time_us + window_us, key=_time_of)
+    last = events[end - 1] if end else None
+    return last is not None and last.time_us >= high.time_us and last.height <= high.height
+
+
+def _alarms(highs: Sequence[_HighScore], window_us: int) -> dict[int, int]:
     """Returns the time of each alarm's last high score, by that of its first.
 
     An alarm lasts one window at most, or scores that are always high would be one true alarm.
     """
     alarms: dict[int, int] = {}
     first_us: int | None = None
-    for time_us in (each.time_us for each in scores if each.is_high):
+    for time_us, _ in highs:
         if first_us is None or time_us > first_us + window_us:
             first_us = time_us
         alarms[first_us] = time_us

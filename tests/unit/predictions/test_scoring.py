@@ -30,7 +30,7 @@ def test_a_forecast_is_scored_only_on_readings_that_the_ledger_did_not_have():
 def test_a_point_gets_the_nearest_reading_in_its_window_and_a_repeat_does_not_replace_it():
     series = [Recorded(8, 1.0, 5), Recorded(8, 7.0, 6), *readings({13: 2.0, 24: 3.0})]
     points = compare(forecast({10: 0.0, 12: 0.0, 20: 0.0}, window_us=3), None, series)
-    assert [each.actual for each in points] == [1.0, 2.0, None]
+    assert [each.actual and each.actual.number for each in points] == [1.0, 2.0, None]
 
 
 def test_a_window_cannot_turn_a_known_reading_into_the_outcome_of_a_later_point():
@@ -53,10 +53,11 @@ def test_events_are_caught_missed_or_hindsight_and_alarms_true_false_or_waiting(
     assert score.events == (
         ScoredEvent(20, 8, hindsight=False),
         ScoredEvent(40, None, hindsight=False),
+        ScoredEvent(70, None, hindsight=False),
         ScoredEvent(80, None, hindsight=True),
     )
-    assert (score.caught, score.missed, score.hindsight, score.mean_lead_us) == (1, 1, 1, 8)
-    assert (score.alarms_us, score.false_alarms, score.waiting) == ((12, 50, 75, 95), 1, 1)
+    assert (score.caught, score.missed, score.hindsight, score.mean_lead_us) == (1, 2, 1, 8)
+    assert (score.alarms_us, score.false_alarms, score.waiting) == ((12, 50, 95), 1, 1)
 
 
 def test_a_high_score_that_is_added_after_the_event_does_not_catch_it_even_if_it_is_repeated():
@@ -69,3 +70,23 @@ def test_scores_that_are_always_high_are_many_false_alarms():
     always = anomaly(dict.fromkeys(range(55), 1.0))
     score = score_anomalies([(5, always)], [Recorded(60, 0, 6)], 10, 100)
     assert (score.caught, score.false_alarms) == (1, 4)
+
+
+def test_many_points_for_one_easy_reading_do_not_drown_a_large_error():
+    padded = forecast({**dict.fromkeys(range(100, 199), 5.0), 1_000: 5.0}, window_us=100)
+    points = compare(padded, Recorded(0, 6.0, 1), readings({150: 5.0, 1_000: 15.0}))
+    expected = ForecastScore(2, 0, 0, mae=5.0, rmse=math.sqrt(50), bias=-5.0, skill=0.0)
+    assert astuple(score_forecasts([*points])) == pytest.approx(astuple(expected))
+
+
+@pytest.mark.parametrize("excuse", [[], [(8, anomaly({35: 0.1}))]], ids=["silent", "late"])
+def test_an_event_is_missed_also_if_its_scores_are_left_out_or_sent_afterwards(excuse):
+    predictions = [(5, anomaly({15: 0.9})), *excuse, (9, anomaly({55: 0.9}))]
+    events = [Recorded(20, 0, 6), Recorded(40, 0, 7), Recorded(60, 0, 10)]
+    score = score_anomalies(predictions, events, 10, 100)
+    assert (score.caught, score.missed, score.hindsight) == (2, 1, 0)
+
+
+def test_a_false_alarm_cannot_be_stretched_afterwards_to_reach_an_event():
+    predictions = [(5, anomaly({0: 0.9})), (7, anomaly({9: 0.9}))]
+    assert score_anomalies(predictions, [Recorded(15, 0, 6)], 10, 100).false_alarms == 1

@@ -58,7 +58,8 @@ class Scorecard:
         complete: Whether no older prediction was left out, and no block is missing.
         forecast: The score of forecasts; None for anomaly scores.
         anomaly: The record of anomaly scores; None for forecasts.
-        points: Pairs of a time and the newest prediction's value for it, ordered by time.
+        points: Pairs of a time and a value, ordered by time. Of several for one time it is the
+            newest forecast that was no hindsight, and otherwise the first value.
     """
 
     predictor: str

@@ -3,7 +3,7 @@
 A series that is hidden from the reader is answered like one without samples.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final
 
 from sqlalchemy import Select, false, func, select
@@ -98,9 +98,6 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         )
         for each in stored
     ]
-    points: dict[int, float] = {}
-    for each in reversed(stored):
-        points.update(zip(each.prediction.times_us, each.prediction.values, strict=True))
     readable = all(
         _reads(view, target.twin_id, series) for series in (target.series, target.events) if series
     )
@@ -117,8 +114,17 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         complete and view.history_from <= 1,
         scoring.score_forecasts(every) if is_forecast else None,
         None if is_forecast else _anomalies(view, stored, readable=readable),
-        tuple(sorted(points.items())),
+        _points(stored, every),
     )
+
+
+def _points(stored: list[_Stored], compared: list[ComparedPoint]) -> tuple[tuple[int, float], ...]:
+    """Returns one value for each time, so that hindsight never paints over what was foreseen."""
+    points: dict[int, float] = {}
+    for each in stored:
+        points.update(zip(each.prediction.times_us, each.prediction.values, strict=True))
+    points.update((each.time_us, each.predicted) for each in compared[::-1] if not each.hindsight)
+    return tuple(sorted(points.items()))
 
 
 def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], int, bool]:
@@ -206,11 +212,16 @@ class _InputChecker:
         is_affordable = self._inputs_left >= 0 and named.count < self._samples_left
         if not (is_affordable and _reads(self._view, named.twin_id, named.series)):
             return InputCheck.UNCHECKED
-        query = _numbers(replace(self._view, height=named.height), named.twin_id, named.series)
+        # The database does not filter, so that the samples that it passes over are charged too.
+        query = select(_SAMPLES.time_us, _SAMPLES.number, _SAMPLES.height)
+        query = query.filter_by(twin_id=named.twin_id, series=named.series)
         query = query.where(_SAMPLES.time_us >= named.from_us, _SAMPLES.time_us < named.to_us)
-        rows = self._view.rows(query.order_by(*_ORDER).limit(named.count + 1))
+        rows = self._view.rows(query.order_by(*_ORDER).limit(self._samples_left))
         self._samples_left -= len(rows)
-        if (len(rows), form.digest_of(row[:2] for row in rows)) == (named.count, named.sha256):
+        if not self._samples_left:
+            return InputCheck.UNCHECKED
+        had = [(us, number) for us, number, at in rows if number is not None and at <= named.height]
+        if (len(had), form.digest_of(had)) == (named.count, named.sha256):
             return InputCheck.MATCHES
         return InputCheck.DIFFERS if self._view.history_from <= 1 else InputCheck.UNCHECKED
 

@@ -77,7 +77,7 @@ def test_each_forecast_is_judged_by_what_the_ledger_had_at_its_own_block(mirrore
     score = card.forecast
     assert (score.compared, score.hindsight, score.mae, score.bias) == (2, 1, 1.0, 0.0)
     assert [each.forecast.skill for each in card.predictions] == [0.75, 0.5]
-    assert (card.skipped, card.complete, card.points) == (2, True, ((10, 12.0), (20, 15.0)))
+    assert (card.skipped, card.complete, card.points) == (2, True, ((10, 13.0), (20, 15.0)))
 
 
 def test_an_input_matches_only_if_the_ledger_had_just_that_before_the_prediction(mirrored):
@@ -128,3 +128,9 @@ def test_the_work_is_bounded_and_the_answer_says_what_was_left_out(mirrored, mon
     monkeypatch.setattr(questions, "SAMPLES_MAX", 1)
     with refused(Code.ANSWER_TOO_LARGE):
         ask(mirrored, questions.score, "good")
+
+
+def test_samples_that_an_input_only_passes_over_use_up_the_bound_too(mirrored, monkeypatch):
+    monkeypatch.setattr(questions, "SAMPLES_MAX", 6)  # each input spans five, and names two
+    card = ask(mirrored, questions.score, "good")
+    assert [each.input_check for each in card.predictions] == ["matches", "unchecked"]
