@@ -164,14 +164,17 @@ def _filled(view: View, shells: Shells, outlines: Sequence[Outline]) -> Iterator
     would let one twin hide all that follow it.
     """
     details: dict[str, TwinDetail] = {}
-    size = 0
+    size = values = 0
     for outline in outlines:
         is_new = outline.twin_id not in details
-        if size > _ELEMENTS_OF_A_PAGE or (is_new and len(details) == READ_MAX):
+        # A twin is read whole even for an empty submodel, so its values are charged too.
+        has_read_enough = len(details) == READ_MAX or values > _ELEMENTS_OF_A_PAGE
+        if size > _ELEMENTS_OF_A_PAGE or (is_new and has_read_enough):
             return
         try:
             if is_new:
                 details[outline.twin_id] = twins.get(view, outline.twin_id)
+                values += len(details[outline.twin_id].values)
             submodel = shells.submodel(outline, details[outline.twin_id])
         except LedgerError as error:
             if error.code is not Code.ANSWER_TOO_LARGE:

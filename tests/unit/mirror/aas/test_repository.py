@@ -110,3 +110,9 @@ def test_a_serialization_of_too_many_twins_is_refused_and_not_cut_short(view: Vi
     monkeypatch.setattr(repository, "READ_MAX", 2)
     with refused(Code.ANSWER_TOO_LARGE):
         repository.environment(view, [], [], with_concepts=False)
+
+
+def test_a_page_of_empty_submodels_ends_once_it_has_read_many_values(view: View, monkeypatch):
+    monkeypatch.setattr(repository, "_ELEMENTS_OF_A_PAGE", len(ODD))
+    page = repository.submodel_page(view, Form(), Window(9, None), "Files", None)
+    assert (len(page["result"]), [*page["paging_metadata"]]) == (2, ["cursor"])
