@@ -16,6 +16,7 @@ from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.json_form import value_to_json
 from twinledger.mirror.aas.identifiers import Json, external_reference, unique_id_short
 from twinledger.twins.models.describing import Part, plain_label
+from twinledger.twins.models.standard import STANDARD
 
 COLLECTION: Final = "SubmodelElementCollection"
 LIST: Final = "SubmodelElementList"
@@ -101,6 +102,8 @@ def _element(value: CanonicalValue, part: Part | None, keys: Keys) -> Element:
     if isinstance(value, bytes):
         return _blob(BYTES, value)
     schema = part.quantity_at(keys).schema.standard if part else ""
+    if schema and value is not None and STANDARD[schema].fit(value) is None:
+        schema = ""  # a sample from before the twin had this model
     if isinstance(value, Timestamp):
         schema, value = (
             ("", value.us) if not value.in_calendar() else ("dateTime", value.isoformat())

@@ -9,9 +9,10 @@ import pytest
 from aas_test_engines.file import check_json_data
 
 from tests.unit.execution.chain import START_US
+from tests.unit.ledger import wire
 from tests.unit.ledger.refusals import refused
 from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import model, prop
+from tests.unit.twins.models.build import model, prop, telemetry
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MIN, Timestamp
 from twinledger.ledger.errors import Code
@@ -116,3 +117,16 @@ def test_a_page_of_empty_submodels_ends_once_it_has_read_many_values(view: View,
     monkeypatch.setattr(repository, "_ELEMENTS_OF_A_PAGE", len(ODD))
     page = repository.submodel_page(view, Form(), Window(9, None), "Files", None)
     assert (len(page["result"]), [*page["paging_metadata"]]) == (2, ["cursor"])
+
+
+def test_a_sample_from_before_a_migration_keeps_its_own_type(tmp_path: Path):
+    samples: dict[str, Any] = {"date": "soon", "float": 1e200, "integer": 2.5, "time": True}
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(op.register_model(model(CLOCK, *(telemetry(each, each) for each in samples))))
+        series = {name: [(0, sample)] for name, sample in samples.items()}
+        mirrored.run(op.create_twin("a"), op.record("a", series), wire.migrate("a", CLOCK))
+        with mirrored.database.reading(None) as connection:
+            view = View.open(connection, "utility/admin", START_US)
+            document = repository.environment(view, [], [], with_concepts=False)
+    types = [each["valueType"] for each in document["submodels"][2]["submodelElements"]]
+    assert types == ["xs:string", "xs:double", "xs:double", "xs:boolean"]
