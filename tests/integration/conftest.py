@@ -1,10 +1,12 @@
-"""Tests with real nodes run two at a time, so each worker gets its own range of ports."""
+"""Tests with real nodes run two at a time: each worker has its own ports, and forks its nodes."""
 
 import os
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
+from tests.integration.forking import Forker
 from twinledger.devnet.creation import PORTS_VARIABLE
 
 PORTS = range(10_000, 32_000)
@@ -20,4 +22,13 @@ def own_ports() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         if count > 1:
             patch.setenv(PORTS_VARIABLE, f"{first}-{first + share - 1}")
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def forked_nodes(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Spares the nodes of this process's devnets their imports, except in the full suite."""
+    with closing(Forker()) as forker, pytest.MonkeyPatch.context() as patch:
+        if not request.config.getoption("--full"):
+            patch.setattr("twinledger.devnet.process.start_detached", forker.start_detached)
         yield

@@ -6,8 +6,8 @@ import os
 from twinledger.cli.root import root
 
 
-def main() -> None:
-    """Runs the command line; exits 0 on success, 1 on failure, 2 when it was used wrongly."""
+def prepare() -> None:
+    """Configures the interpreter and the libraries, before a command imports them."""
     # Silence gRPC's own logging, which would mix with a node's JSON lines and with our messages on
     # standard error. Its relevant failures reach us as errors anyway.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
@@ -15,6 +15,11 @@ def main() -> None:
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     # At Python's own threshold a quarter of the start goes into collecting while modules load.
     gc.set_threshold(50_000)
+
+
+def main() -> None:
+    """Runs the command line; exits 0 on success, 1 on failure, 2 when it was used wrongly."""
+    prepare()
     try:
         root(prog_name="twinledger")
     finally:
