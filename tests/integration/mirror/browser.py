@@ -22,7 +22,11 @@ _OFFLINE = [
     "--disable-gpu",
     "--disable-sync",
     "--no-pings",
-    "--disable-features=BackForwardCache,RenderDocument,SpareRendererForSitePerProcess",
+    # Else every new tab has a renderer of its own for the address bar, which nobody sees.
+    (
+        "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,PreloadTopChromeWebUI,"
+        "AimEnabled,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess"
+    ),
     "--process-per-site",  # with the line above: one renderer, which keeps compiled scripts
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 ]
