@@ -6,11 +6,12 @@ from functools import partial
 
 import pytest
 
+from tests.lengths import only_full
 from tests.walks.simulated import TWIN, SimulatedWorld, simulated
 from twinledger.client import Ledger
 
 
-@pytest.fixture(params=[0.15, 0.3, 0.6])
+@pytest.fixture(params=[*only_full([0.15, 0.3]), 0.6])
 def world(request: pytest.FixtureRequest) -> Iterator[SimulatedWorld]:
     with simulated(round_trip_s=request.param, tick_ms=20) as made:
         made.run(asyncio.sleep(15))  # all have measured the distance by then

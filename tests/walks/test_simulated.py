@@ -23,7 +23,8 @@ def world_of(seed: int) -> NewWorld:
 
 
 @pytest.mark.parametrize(
-    ("founders", "round_trip_s"), [(4, 0.0), (4, 0.3), pytest.param(7, 0.0, marks=pytest.mark.full)]
+    ("founders", "round_trip_s"),
+    [(4, 0.3), *(pytest.param(founders, 0.0, marks=pytest.mark.full) for founders in (4, 7))],
 )
 def test_one_operation_of_each_kind_disturbs_nobody(founders: int, round_trip_s: float) -> None:
     walked = walk(partial(simulated, founders, round_trip_s), ONE_OF_EACH)

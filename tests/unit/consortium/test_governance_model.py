@@ -6,6 +6,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.lengths import by_length
 from tests.unit.consortium.governed import DAY_US, World, admit, remove
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.operations.governance import Withdraw
@@ -126,7 +127,7 @@ commands = st.one_of(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=by_length(60, 150), deadline=None)
 @given(st.integers(1, 4), st.lists(commands, max_size=25))
 def test_the_ledger_counts_as_the_model_does(count: int, steps: list[Any]) -> None:
     rules = Rules(

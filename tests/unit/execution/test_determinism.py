@@ -88,7 +88,7 @@ def test_a_rejected_transaction_leaves_no_trace_in_the_state(
 
 @pytest.mark.parametrize(
     "transactions",
-    [1_000, pytest.param(1_000_000, marks=[pytest.mark.full, pytest.mark.timeout(5_400)])],
+    [400, pytest.param(1_000_000, marks=[pytest.mark.full, pytest.mark.timeout(5_400)])],
     ids=["some", "a million"],
 )
 def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_locale(

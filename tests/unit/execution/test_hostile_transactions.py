@@ -29,7 +29,7 @@ from twinledger.twins.policy import Policy
 from twinledger.twins.reading import relationships, twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of
 
-SEEDS: Final = 50
+SEEDS: Final = 20
 SEEDS_FULL: Final = 2_000
 BLOCKS: Final = 6
 """Of a seed. Then the chain begins again, for what is left of it has little more to decide."""

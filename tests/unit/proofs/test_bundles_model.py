@@ -6,6 +6,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.lengths import by_length
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, set_, update
 from tests.unit.proofs.world import World
@@ -58,7 +59,7 @@ def played(script: list[Step]) -> tuple[World, Model]:
     return world, model
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=by_length(20, 60), deadline=None)
 @given(steps, st.data())
 def test_verified_claims_match_the_executed_operations(
     script: list[Step], data: st.DataObject

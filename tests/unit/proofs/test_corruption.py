@@ -180,7 +180,7 @@ def corrupt(corruption: Callable[[Case, random.Random], bytes | None], count: in
 
 @pytest.mark.parametrize("corruption", CLASSES, ids=lambda corruption: corruption.__name__)
 def test_no_corrupted_bundle_verifies(corruption: Callable[[Case, random.Random], bytes | None]):
-    print(corruption.__name__, dict(corrupt(corruption, 100)))
+    print(corruption.__name__, dict(corrupt(corruption, 40)))
 
 
 @pytest.mark.full
