@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
+from tests.lengths import by_length
 from twinledger.client import Ledger, LedgerError, OutcomeUnknown, connect
 from twinledger.client import operations as op
 from twinledger.devnet.layout import Layout
@@ -15,9 +16,9 @@ from twinledger.devnet.status import agreed_leader, view_nodes
 
 WITHIN_S: Final = 90.0
 """A timeout that is generous even for a busy machine. No passing test waits this long."""
-POLL_S: Final = 0.2
+POLL_S: Final = 0.4
 """The pause between two polls of all nodes; a poll costs each of them a connection."""
-THINK_S: Final = 0.1
+THINK_S: Final = by_length(0.3, 0.1)
 """The pause between a caller's calls under moderate load."""
 
 

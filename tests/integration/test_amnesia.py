@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, one_leader
+from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
@@ -66,4 +66,4 @@ async def refused_everywhere(layout: Layout, victim: NodeEntry) -> None:
         if all(warned) and own and not own.leader_id:
             return
         assert time.monotonic() < deadline, statuses
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(POLL_S)

@@ -21,6 +21,7 @@ from tests.integration.accounts import (
 )
 from tests.integration.test_connections import idle
 from tests.integration.test_floods import FLOODER, flood
+from tests.lengths import by_length
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
@@ -38,7 +39,7 @@ from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 WRITERS: Final = 2
-ROUNDS: Final = 10
+ROUNDS: Final = by_length(4, 10)
 AT_ONCE: Final = 20
 BELOW: Final = 1_000
 """Properties below one path, which the hostile client sets and deletes."""

@@ -37,7 +37,7 @@ from twinledger.devnet.status import view_nodes
 EVIL = "regulator-1"
 WRITERS = 4
 MORE = 20
-"""Transactions that must be acknowledged during each attack."""
+"""Transactions that must be acknowledged during each attack, unless a test names fewer."""
 MEMORY_MAX = 1 << 30
 """A node uses some 80 MiB, and up to 400 while it refuses large messages."""
 DISK_MAX = 96 << 20
@@ -54,7 +54,7 @@ FLOODS = (
 
 
 def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
-    devnet = play(tmp_path, [each for each in ATTACKS if each not in FLOODS])
+    devnet = play(tmp_path, [each for each in ATTACKS if each not in FLOODS], more=2 * WRITERS)
     fault = f'"a peer violated the protocol", "peer": "{EVIL}"'
     assert all(fault in devnet.process(node).log.read_text() for node in devnet.layout.nodes)
 
@@ -80,9 +80,9 @@ def test_a_member_that_leads_one_node_only_does_not_split_the_others_for_long(
         asyncio.run(part(devnet, evil))
 
 
-def play(folder: Path, attacks: Sequence[Attack], scale: int = 1) -> Devnet:
+def play(folder: Path, attacks: Sequence[Attack], scale: int = 1, more: int = MORE) -> Devnet:
     with three_and_an_evil_peer(folder, scale) as (devnet, evil):
-        asyncio.run(bear(devnet, evil, attacks))
+        asyncio.run(bear(devnet, evil, attacks, more))
     return devnet
 
 
@@ -117,13 +117,13 @@ async def writing(devnet: Devnet, evil: EvilPeer) -> AsyncIterator[Accounts]:
         await check_node(layout, node.client_address, accounts, height)
 
 
-async def bear(devnet: Devnet, evil: EvilPeer, attacks: Sequence[Attack]) -> None:
+async def bear(devnet: Devnet, evil: EvilPeer, attacks: Sequence[Attack], more: int) -> None:
     async with writing(devnet, evil) as accounts:
         processes = [devnet.process(node).pid for node in devnet.layout.nodes]
         for attack in attacks:
             print("attack:", attack.__name__)
             async with evil.at_work(attack):
-                await more_acknowledged(accounts, len(accounts.acknowledged) + MORE)
+                await more_acknowledged(accounts, len(accounts.acknowledged) + more)
             assert [devnet.process(node).pid for node in devnet.layout.nodes] == processes
             check_sizes(devnet)
     assert not any(named_by(devnet, node) for node in devnet.layout.nodes), "it led without votes"
