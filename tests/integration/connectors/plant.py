@@ -67,6 +67,10 @@ class Connector:
             self._process.kill()
             self._process.wait()
 
+    def send_signal(self, number: int) -> None:
+        assert self._process is not None
+        self._process.send_signal(number)
+
     def stop(self) -> int:
         """Sends SIGTERM, and returns the exit code."""
         assert self._process is not None

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import random
+import signal
 import threading
 import time
 import urllib.request
@@ -286,6 +287,35 @@ def restart_everything(devnet: Devnet, folder: Path, seconds: float, version: st
         assert values(ledger, "restarted", "dated") == [*range(sensors.count)]
         assert values(ledger, "restarted", "bare") == [each // 20 for each in range(sensors.count)]
     return f"{Counter(restarts)}, {2 * sensors.count} readings, {connector.status.repeats} repeats"
+
+
+@pytest.mark.full
+def test_states_and_commands_go_out_after_outages_of_the_broker_and_the_node(devnet, tmp_path):
+    def until_state(device: Device, turns: int) -> None:
+        while json.loads(device.receive().payload)["reported"] != {"turns": turns}:
+            pass
+
+    broker = Mosquitto(tmp_path / "broker")
+    config = settings_file(tmp_path, devnet.layout, broker, PLANT, GATEWAY)
+    with broker, Connector(config) as connector, admin_of(devnet.layout) as ledger:
+        ledger.twins.create("valve-3", set={"turns": 1})
+        with Device(broker, "plant/valve-3/command") as device:
+            sent = ledger.twins.command("valve-3", "turn", 90, within_seconds=600, wait=False)
+            assert json.loads(device.receive().payload)["number"] == sent.number
+        broker.stop()
+        (broker.folder / "mosquitto.db").unlink()
+        ledger.twins.update("valve-3", set={"turns": 2})
+        connector.send_signal(signal.SIGSTOP)  # until the device has subscribed again
+        broker.start()
+        with Device(broker, "plant/valve-3/command") as device:
+            connector.send_signal(signal.SIGCONT)
+            assert json.loads(device.receive().payload)["number"] == sent.number
+        with Device(broker, "plant/valve-3/state") as device:
+            until_state(device, 2)
+            asyncio.run(devnet.kill(devnet.layout.nodes[0].name))
+            asyncio.run(devnet.up())
+            ledger.twins.update("valve-3", set={"turns": 3})
+            until_state(device, 3)
 
 
 def test_every_reading_is_recorded_once_through_a_restart_of_each_part(devnet, tmp_path) -> None:

@@ -1,9 +1,10 @@
 """The connector and a real broker. The ledger is down throughout, which must stop nothing."""
 
 import asyncio
+import shutil
 import subprocess
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -223,3 +224,72 @@ def test_only_the_right_password_logs_in(tmp_path: Path, version) -> None:
         asyncio.run(log_in("right"))
         with pytest.raises(LedgerError, match=r"BROKER_REFUSED.*logging in"):
             asyncio.run(log_in("wrong"))
+
+
+def test_a_message_with_properties_that_paho_refuses_stops_nothing(layout, tmp_path) -> None:
+    async def poison(broker: Mosquitto, settings: Settings) -> None:
+        async with open_session(settings.broker) as session:
+            await session.subscribe("plant/+")
+            command = ["mosquitto_pub", "-p", str(broker.port), "-q", "1", "-t", "plant/a"]
+            for odd in (["payload-format-indicator", "2"], ["user-property", "a", "\ufeff" * 99]):
+                await asyncio.to_thread(
+                    subprocess.run, [*command, "-m", "7", "-D", "publish", *odd], check=True
+                )
+            assert [each.payload for each in await receive(session, 2)] == [b"7", b"7"]
+
+    if not shutil.which("mosquitto_pub"):
+        pytest.skip("Mosquitto's clients are not installed: sudo apt-get install mosquitto-clients")
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(poison(broker, load(settings_file(tmp_path, layout, broker, BARE))))
+
+
+@asynccontextmanager
+async def scripted_broker(*replies: bytes) -> AsyncIterator[BrokerSection]:
+    """Speaks MQTT 3.1.1: accepts the login, and answers each further packet with the next reply."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(EOFError, OSError, asyncio.CancelledError):
+            for reply in (b"\x20\x02\0\0", *replies):
+                await reader.readexactly((await reader.readexactly(2))[1])
+                writer.write(reply)
+            await reader.read()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        yield BrokerSection(address=address, client_id="a", tls=False, version="3.1.1")
+
+
+def subscribed(packet_id: int, code: int) -> bytes:
+    return b"\x90\x03\0" + bytes([packet_id, code])
+
+
+@pytest.mark.parametrize("refusal", [0x80, 0], ids=["forbidden", "only QoS 0"])
+def test_a_refused_subscription_is_reported_and_the_other_works(layout, tmp_path, refusal):
+    message = b"\x32\x0c\0\x07plant/a\0\x017"
+
+    async def refuse() -> None:
+        async with scripted_broker(subscribed(1, refusal), subscribed(2, 1) + message) as broker:
+            rest = f'version = "3.1.1"{BARE}{BARE.replace("plant/", "closed/")}'
+            settings = load(settings_file(tmp_path, layout, broker, rest))
+            async with connector(settings, layout) as run:
+                await until(lambda: run.subscribed and run.accepted)
+        assert run.subscribed == [["plant/+"]]
+        assert [each.subject for each in run.reports(Code.BROKER_REFUSED)] == ["filter closed/+"]
+
+    asyncio.run(refuse())
+
+
+@pytest.mark.parametrize("packet", [b"\x30\x03\xff\xffa", b"\x34\x06\0\x01a\0\x017"])
+def test_replies_that_nobody_awaits_are_not_kept_and_a_bad_packet_ends_the_connection(packet):
+    async def misbehave() -> None:
+        unasked = b"".join(subscribed(number, 1) for number in range(2, 99))
+        async with (
+            scripted_broker(unasked + subscribed(1, 1) + packet) as broker,
+            open_session(broker) as session,
+        ):
+            await session.subscribe("a")
+            assert not session._replies
+            with pytest.raises(LedgerError, match="BROKER_UNREACHABLE"):
+                await asyncio.wait_for(session.receive(), DEADLINE_S)
+
+    asyncio.run(misbehave())

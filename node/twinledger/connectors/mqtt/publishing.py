@@ -36,10 +36,14 @@ class Publisher:
         self._publication, self._problems = publication, problems
         self._sent: dict[tuple[str, int], int] = {}
         """The deadlines of the open requests that are published, by twin and number."""
+        self._session: Session | None = None
 
     async def run(self, ledger: Ledger, session: Session) -> None:
         """Publishes until the ledger or the broker fails, and raises the reason."""
         prefix = self._publication.prefix
+        if session is not self._session and not session.resumed:
+            self._sent.clear()  # the broker has lost the devices' queues too
+        self._session = session
         start = after_block((await ledger.head()).header.height)
         async with aclosing(ledger.twins.list(prefix=prefix)) as twins:
             async for twin in twins:

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from cryptography import x509
 from paho.mqtt import client as paho
-from paho.mqtt.enums import CallbackAPIVersion
+from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.packettypes import PacketTypes
-from paho.mqtt.properties import Properties
+from paho.mqtt.properties import Properties, VariableByteIntegers
 
 from twinledger.connectors.mqtt.settings import BrokerSection, host_and_port
 from twinledger.files.user_files import read_file
@@ -80,8 +80,8 @@ class Session:
         self._client = _client(broker, trial=trial)
         self._inbox: list[Message] = []
         self._inbox_bytes = 0
-        self._replies: dict[int, Sequence[Any]] = {}
-        """The broker's reason codes by packet id; those for connecting are at 0."""
+        self._replies: dict[int | None, Sequence[Any] | None] = {0: None}
+        """The awaited reason codes by packet id, None until they come. 0 stands for connecting."""
         self._changed = asyncio.Event()
         self._failure: LedgerError | None = None
         self._socket_error = ""
@@ -207,7 +207,10 @@ class Session:
     def _read(self) -> None:
         while self._descriptor is not None and not self.is_full:
             count = len(self._inbox)
-            self._client.loop_read()
+            try:
+                self._client.loop_read()
+            except Exception as error:  # noqa: BLE001 - paho lets anything escape from a bad packet
+                self._on_lost(f"it sent a malformed packet ({type(error).__name__})")
             socket = self._client.socket()
             is_pending = isinstance(socket, ssl.SSLSocket) and socket.pending()
             if len(self._inbox) == count and not is_pending:
@@ -239,8 +242,9 @@ class Session:
         self._changed.set()
 
     def _on_reply(self, packet_id: int, codes: Sequence[Any]) -> None:
-        self._replies[packet_id] = codes
-        self._changed.set()
+        if packet_id in self._replies:
+            self._replies[packet_id] = codes
+            self._changed.set()
 
     def _on_log(self, _client: Any, _user: Any, level: int, text: str) -> None:
         if level == paho.MQTT_LOG_ERR:  # paho reports the error of a socket nowhere else
@@ -253,14 +257,15 @@ class Session:
 
     async def _reply(self, packet_id: int | None, action: str) -> int:
         """Returns the broker's reason code for a packet; BROKER_REFUSED if it is a refusal."""
+        self._replies.setdefault(packet_id, None)
         self._watch_socket()
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
-                await self._until(lambda: packet_id in self._replies)
+                await self._until(lambda: self._replies[packet_id] is not None)
         except TimeoutError:
             detail = f"{self._broker.address}: no answer to {action}"
             raise LedgerError(Code.BROKER_UNREACHABLE, detail) from None
-        code = next(iter(self._replies.pop(packet_id or 0)), None)
+        code = next(iter(self._replies.pop(packet_id) or ()), None)
         if code is not None and code.is_failure:
             raise LedgerError(Code.BROKER_REFUSED, f"{action}: {code}")
         return 0 if code is None else int(code.value)
@@ -273,10 +278,27 @@ class Session:
             await self._changed.wait()
 
 
+class _Client(paho.Client):
+    def _handle_publish(self) -> MQTTErrorCode:
+        """Removes a message's MQTT 5 properties, which the connector does not use, unread.
+
+        Brokers pass on some that paho refuses by disconnecting. The message would come first in
+        every later connection too, so any publisher could stop all readings for good.
+        """
+        packet, qos = self._in_packet["packet"], self._in_packet["command"] >> 1 & 3
+        if qos > 1:  # more than was subscribed to; paho would keep such messages in memory
+            return MQTTErrorCode.MQTT_ERR_PROTOCOL
+        if self.protocol == paho.MQTTv5:
+            start = 2 + int.from_bytes(packet[:2]) + 2 * qos  # after the topic and the packet id
+            length, width = VariableByteIntegers.decode(packet[start : start + 4])  # type: ignore[no-untyped-call]
+            packet[start : start + width + length] = b"\0"
+        return super()._handle_publish()
+
+
 def _client(broker: BrokerSection, *, trial: bool) -> paho.Client:
     """Reads the files anew, so that a renewed certificate or password needs no restart."""
     is_5 = broker.version == "5"
-    client = paho.Client(
+    client = _Client(
         CallbackAPIVersion.VERSION2,
         f"{broker.client_id}-check" if trial else broker.client_id,
         clean_session=None if is_5 else trial,
