@@ -3,14 +3,13 @@
 Each transaction is signed, stored, sent, and then removed from the file with its outcome. Whoever
 starts here, after a crash or a lost connection, first settles the stored one.
 
-A rejected transaction stays in a block. Two things keep those few: a series with a rejection is
-paused, so that its readings are tried together, and the search for the cause asks a node to
-simulate each half.
+A rejected transaction stays in a block. To keep those few, the search for the cause asks a node to
+simulate each half. But a node may lie, so the ledger has the last word while `Screening` allows it.
 """
 
-import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -26,6 +25,7 @@ from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
+from twinledger.connectors.turns import Group, Turns, by_subject, in_order
 from twinledger.connectors.units import ModelUnits, converted
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -37,9 +37,6 @@ LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""
 _ROUND_ROWS_MAX: Final = 20_000
 _ROUND_BYTES_MAX: Final = 8 * 2**20
-_PAUSE_SECONDS_MIN: Final = 2.0
-_PAUSE_SECONDS_MAX: Final = 300.0
-_PAUSES_MAX: Final = 100_000
 _QUIET_SECONDS: Final = 60.0
 """How long a series must have been free of rejections for its problem to end."""
 _REJECTED: Final = "rejected readings"
@@ -59,11 +56,6 @@ class _Load(NamedTuple):
     operations: list[Operation]
 
 
-class _Pause(NamedTuple):
-    seconds: float
-    ends_at: float
-
-
 class Delivery:
     """Sends the rows of one store. It keeps nothing in memory that a crash may not lose."""
 
@@ -72,17 +64,14 @@ class Delivery:
         self._on_disk = on_disk
         self._problems = problems
         self._one_by_one = one_by_one
-        self._pauses: dict[str, _Pause] = {}
-        """The subjects whose latest round had a rejection."""
-        self._rejected = set[str]()
-        """The subjects with a rejection in this round."""
+        self._turns = Turns(one_by_one)
         self._units, self._screening = ModelUnits(), Screening()
         self._height = 0
         """A certified height. Whatever is signed now can only be in a later block."""
 
     def end_pauses(self) -> None:
         """Has the next round try the paused series too."""
-        self._pauses = {key: each._replace(ends_at=0) for key, each in self._pauses.items()}
+        self._turns.end_pauses()
 
     async def send_round(self, ledger: Ledger) -> bool:
         """Sends the oldest rows, and returns whether more may be due at once.
@@ -97,55 +86,72 @@ class Delivery:
             self._units.forget()
             self._problems.resolve(_REJECTED)
             self.end_pauses()
-        now = time.monotonic()
-        paused = [subject for subject, pause in self._pauses.items() if pause.ends_at > now]
-        rows = await self._on_disk(self._store.oldest, _ROUND_ROWS_MAX, _ROUND_BYTES_MAX, paused)
-        self._rejected.clear()
-        suspects = set(self._pauses)
-        search, by_subject = CauseSearch(), _by_subject(rows)
-        await self._send(ledger, [row for row in rows if row.subject not in suspects], search)
-        for subject, of_subject in by_subject.items():
-            if subject in suspects:
-                await self._send(ledger, of_subject, search)
-            if subject not in self._rejected:
-                self._pauses.pop(subject, None)
+        rows, is_backlog = await self._due_rows()
+        if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
+            await self._reject_unlisted(absent)
+            ids = {row.id for row in absent}
+            rows = [row for row in rows if row.id not in ids]
+        search, groups = CauseSearch(), self._turns.begin_round(rows)
+        for group in groups:
+            await self._send(ledger, group, search)
+            for subject in by_subject(group.rows).keys() - self._turns.rejected:
                 self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
-        return len(rows) == _ROUND_ROWS_MAX or sum(row.size for row in rows) >= _ROUND_BYTES_MAX
+        return is_backlog or sum(len(group.rows) for group in groups) < len(rows)
 
-    async def _send(self, ledger: Ledger, rows: list[Row], search: CauseSearch) -> None:
+    async def _due_rows(self) -> tuple[list[Row], bool]:
+        """Returns the oldest rows, and whether more wait. Then each known subject gets a share."""
+        paused, limits = self._turns.paused(), (_ROUND_ROWS_MAX, _ROUND_BYTES_MAX)
+        rows = await self._on_disk(self._store.oldest, *limits, paused)
+        if len(rows) < _ROUND_ROWS_MAX and sum(row.size for row in rows) < _ROUND_BYTES_MAX:
+            return rows, False
+        known = [subject for subject in self._turns.recorded if subject not in paused]
+        return in_order(rows + await self._on_disk(self._store.shares, *limits, known)), True
+
+    async def _send(self, ledger: Ledger, group: Group, search: CauseSearch) -> None:
         """Sends rows, and halves each rejected transaction until the cause is left alone."""
         limits = session_of(ledger).limits
-        rows = await self._in_model_units(ledger, rows)
+        rows = await self._in_model_units(ledger, group.rows)
         rows = await self._without_hopeless(rows, limits, ledger.now_us)
         loads = deque(_loads(rows, limits, self._one_by_one))
-        is_searching = bool(rows) and rows[0].subject in self._pauses
+        is_searching = group.is_doubtful
         while loads:
             load = loads.popleft()
             if len(public := await self._without_private(ledger, load.rows)) < len(load.rows):
                 loads.extendleft(reversed([*_loads(public, limits)]))
                 continue
-            by_subject = _by_subject(load.rows)
-            rejection = None
-            if is_searching:
-                rejection = await self._screening.foreseen(ledger, load.operations)
-            rejection = rejection or await self._commit(ledger, load)
-            if rejection is None:
-                continue
-            is_searching = True
-            if search.goes_on(by_subject, len(load.rows), rejection.code):
-                parts = [part for half in _halves(by_subject) for part in _loads(half, limits)]
-                loads.extendleft(reversed(parts))
-            else:
-                await self._reject(load.rows, rejection)
+            is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
+            doubt = await self._foreseen(ledger, load) if is_searching else None
+            # A twin that the identity may write but not read is absent in every simulation.
+            if not doubt or doubt.code is Code.TWIN_NOT_FOUND or not _divides(search, load, doubt):
+                is_believed = doubt and self._screening.is_spent
+                rejection = doubt if is_believed else await self._commit(ledger, load, doubt)
+                if rejection is None:
+                    continue
+                is_searching = True
+                if not _divides(search, load, rejection):
+                    await self._reject(load.rows, rejection)
+                    continue
+            parts = [part for half in _halves(load.rows) for part in _loads(half, limits)]
+            loads.extendleft(reversed(parts))
 
-    async def _commit(self, ledger: Ledger, load: _Load) -> Rejected | None:
+    async def _foreseen(self, ledger: Ledger, load: _Load) -> Rejected | None:
+        """Returns the rejection that one node's simulation shows, unless it is known to be none."""
+        with suppress(LedgerError):  # this identity may not simulate it, so the ledger decides
+            try:
+                await ledger.simulate(*load.operations)
+            except Rejected as error:
+                do_exist = all(row.subject in self._turns.recorded for row in load.rows)
+                return None if do_exist and error.code is Code.TWIN_NOT_FOUND else error
+        return None
+
+    async def _commit(self, ledger: Ledger, load: _Load, doubt: Rejected | None) -> Rejected | None:
         """Signs, stores and sends a transaction, and returns its rejection, if any."""
         pending = Pending(ledger.sign(*load.operations), self._height, load.rows)
         await self._on_disk(self._store.begin, pending)
         failure = await self._settle(ledger, pending)
         if isinstance(failure, Expired):
             raise failure  # the next round signs anew, before any later row
-        self._screening.note_outcome(is_rejected=failure is not None)
+        self._screening.note_outcome(is_rejected=failure is not None, was_doubted=bool(doubt))
         return failure
 
     async def _settle(self, ledger: Ledger, pending: Pending) -> Rejected | Expired | None:
@@ -162,28 +168,35 @@ class Delivery:
             await self._reject(pending.rows, error)
         else:
             await self._on_disk(self._store.finish, pending.rows)
+            self._turns.note_recorded(pending.rows)
         self._problems.resolve(LEDGER)
         return failure
 
     async def _reject(self, rows: Sequence[Row], error: LedgerError) -> None:
+        await self._set_aside(rows, error)
+        for own in by_subject(rows).values():
+            self._turns.note_rejected(own[0])
+
+    async def _reject_unlisted(self, rows: Sequence[Row]) -> None:
+        """Pauses nothing: that would only keep an inventor's readings in the queue."""
+        for code, is_property in ((Code.TWIN_NOT_FOUND, False), (Code.PROPERTY_UNSEEN, True)):
+            if chosen := [row for row in rows if (row.kind == Kind.PROPERTY) == is_property]:
+                await self._set_aside(
+                    chosen, LedgerError(code, "one of many that a node does not list")
+                )
+
+    async def _set_aside(self, rows: Sequence[Row], error: LedgerError) -> None:
         discarded = self._store.status.discarded
         await self._on_disk(self._store.reject, rows, error)
-        for subject, of_subject in _by_subject(rows).items():
+        for subject, of_subject in by_subject(rows).items():
             self._problems.report(subject, error, len(of_subject))
-            if subject not in self._rejected:
-                self._rejected.add(subject)
-                previous = self._pauses.pop(subject, _Pause(0, 0)).seconds
-                seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
-                self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
-                if len(self._pauses) > _PAUSES_MAX:
-                    del self._pauses[next(iter(self._pauses))]
         if count := self._store.status.discarded - discarded:
             self._problems.report(_REJECTED, LedgerError(Code.READINGS_DISCARDED), count)
 
     async def _in_model_units(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
         """Converts the rows that have a unit, and sets aside those for which that fails."""
         results: dict[int, Row] = {}
-        for of_subject in _by_subject(row for row in rows if row.unit).values():
+        for of_subject in by_subject(row for row in rows if row.unit).values():
             failed, reason = [], None
             try:
                 unit = await self._units.unit(ledger, of_subject[0].twin, of_subject[0].name)
@@ -228,7 +241,7 @@ class Delivery:
         reasons = await self._screening.perhaps_private(ledger, rows)
         if not reasons:
             return rows
-        for subject, of_subject in _by_subject(rows).items():
+        for subject, of_subject in by_subject(rows).items():
             if subject in reasons:
                 await self._reject(of_subject, reasons[subject])
         return [row for row in rows if row.subject not in reasons]
@@ -245,20 +258,20 @@ def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
         recording.pack({row.twin: {row.name: _samples([row])}}, limits)
 
 
-def _by_subject(rows: Iterable[Row]) -> dict[str, list[Row]]:
-    groups: dict[str, list[Row]] = {}
-    for row in rows:
-        groups.setdefault(row.subject, []).append(row)
-    return groups
+def _divides(search: CauseSearch, load: _Load, rejection: Rejected) -> bool:
+    """Returns whether a part of a rejected load may be sound. Each answer stands on its own."""
+    if load.rows[0].kind == Kind.ANSWER:
+        return len(load.rows) > 1
+    return search.goes_on(by_subject(load.rows), len(load.rows), rejection.code)
 
 
-def _halves(by_subject: dict[str, list[Row]]) -> list[list[Row]]:
+def _halves(rows: Sequence[Row]) -> list[list[Row]]:
     """Divides the subjects, or else the rows of the only one."""
-    groups = [*by_subject.values()]
+    groups = [*by_subject(rows).values()]
     if len(groups) == 1:
-        groups = [[row] for row in groups[0]]
+        groups = [[row] for row in rows]
     halves = groups[: len(groups) // 2], groups[len(groups) // 2 :]
-    return [sorted((row for each in half for row in each), key=lambda r: r.id) for half in halves]
+    return [in_order(row for each in half for row in each) for half in halves]
 
 
 def _samples(rows: Sequence[Row]) -> Samples:
@@ -293,7 +306,7 @@ def _runs_without_repetition(rows: Iterable[Row]) -> Iterator[list[Row]]:
 def _sample_loads(rows: Sequence[Row], limits: Limits) -> Iterator[_Load]:
     samples: dict[str, dict[str, Samples]] = {}
     unpacked = {}
-    for of_series in _by_subject(rows).values():
+    for of_series in by_subject(rows).values():
         twin, name = of_series[0].twin, of_series[0].name
         samples.setdefault(twin, {})[name] = _samples(of_series)
         unpacked[twin, name] = iter(of_series)

@@ -61,6 +61,7 @@ class Outbox:
         *,
         profile: Profile | Path | str,
         identity: Identity,
+        inherit_from: str = "",
         addresses: str | Sequence[str] = (),
         max_bytes: int = 2**30,
         max_age_seconds: float = 1.0,
@@ -73,6 +74,8 @@ class Outbox:
             path: Its file, on a local disk. It is created if it is missing.
             profile: The ledger's profile, as for `connect`.
             identity: The identity that signs.
+            inherit_from: An earlier identity, such as a revoked one, whose file this one may take
+                over. It then signs the readings that wait there.
             addresses: The nodes to try first, as for `connect`.
             max_bytes: The size of waiting readings from which `put` waits.
             max_age_seconds: How long readings are collected for one transaction.
@@ -85,7 +88,7 @@ class Outbox:
             raise LedgerError(Code.BAD_REQUEST, detail)
         self.problems: Problems = Problems(on_problem)
         self._path, self._profile, self._identity = Path(path), profile, identity
-        self._addresses, self._one_by_one = addresses, one_by_one
+        self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
         self._max_bytes, self._max_age_seconds = max_bytes, max_age_seconds
         self._puts = deque[_Put]()
         self._due_at = 0.0
@@ -112,7 +115,12 @@ class Outbox:
         async with AsyncExitStack() as stack:
             self._thread = stack.enter_context(ThreadPoolExecutor(1, "outbox"))
             opening = self._thread.submit(
-                Store, self._path, chain_id, self._identity.name, self._max_bytes
+                Store,
+                self._path,
+                chain_id,
+                self._identity.name,
+                self._max_bytes,
+                self._inherit_from,
             )
             # Also if this call is cancelled: the file must not stay locked.
             stack.callback(
@@ -321,6 +329,8 @@ class Outbox:
 
 def _as_delay(error: LedgerError) -> LedgerError:
     """Returns one error for all faces of an outage, without the advice to send again by hand."""
+    if error.code is Code.IDENTITY_REVOKED:
+        return LedgerError(Code.READINGS_STRANDED, error.summary)
     is_outage = error.code in RETRYABLE or error.code is Code.EXPIRED
     return LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error
 

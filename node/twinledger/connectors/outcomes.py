@@ -8,10 +8,9 @@ case the history of one of the transaction's twins decides, since it is proven t
 from contextlib import aclosing, suppress
 
 from twinledger.client import operations
-from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.connection.failures import RETRYABLE, Expired, NoEffect, Rejected
 from twinledger.client.ledger import Ledger
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -30,7 +29,10 @@ async def settle(ledger: Ledger, pending: Pending) -> int:
     try:
         # Certified, or one node could have readings deleted from the file, or recorded twice.
         return (await ledger.send(transaction, certified=True)).height
-    except OutcomeUnknown:
+    except LedgerError as error:
+        # After a restart a refusal proves nothing, and one of a revoked key would last for ever.
+        if isinstance(error, NoEffect) or error.code in RETRYABLE - {Code.OUTCOME_UNKNOWN}:
+            raise
         if ledger.now_us <= transaction.expires_at_us:
             raise
         height = await _height_after_expiry(ledger, pending)

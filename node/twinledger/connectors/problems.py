@@ -11,6 +11,8 @@ from twinledger.ledger.untrusted import printable
 
 PROBLEMS_MAX: Final = 200
 """How many open problems have a subject of their own. Further ones share one for each code."""
+_OF_ANY_CODE: Final = 3
+"""So many of each code have their own all the same, or invented twins would hide an outage."""
 OTHERS: Final = "further subjects"
 _SUBJECT_LENGTH_MAX: Final = 300
 _MESSAGE_LENGTH_MAX: Final = 1000
@@ -72,7 +74,7 @@ class Problems:
         """Reports a new problem, or counts a known one."""
         label = subject = printable(subject, _SUBJECT_LENGTH_MAX)
         is_known = error.code in self._open.get(subject, ())
-        if not is_known and sum(map(len, self._open.values())) >= PROBLEMS_MAX:
+        if not is_known and self._is_crowded(error.code):
             subject = OTHERS
         codes = self._open.setdefault(subject, {})
         if error.code in codes:
@@ -85,6 +87,10 @@ class Problems:
         problem = Problem(error.code, subject, message, printable(error.next_step), count)
         codes[error.code] = problem, self._clock()
         self._announce(problem)
+
+    def _is_crowded(self, code: Code) -> bool:
+        codes = [each for of_subject in self._open.values() for each in of_subject]
+        return len(codes) >= PROBLEMS_MAX and codes.count(code) >= _OF_ANY_CODE
 
     def resolve(self, subject: str, code: Code | None = None, quiet_seconds: float = 0) -> None:
         """Ends a subject's problems, or the one with `code`. It does nothing if there is none.

@@ -3,70 +3,67 @@
 import asyncio
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import aclosing
 from typing import Final
 
-from twinledger.client.connection.failures import Rejected
 from twinledger.client.content.private_paths import overlap
 from twinledger.client.ledger import Ledger
-from twinledger.client.operations import Operation
-from twinledger.client.sending.recording import ABOUT_SAMPLES
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.access_rules import Permission
 
-REJECTIONS_PER_MINUTE: Final = 32
-"""How many transactions the ledger may reject before simulations are believed in every case."""
+REJECTIONS_MAX: Final = 32
+"""How many transactions the ledger may reject before one node's word sets readings aside."""
+_SECONDS_PER_REJECTION: Final = 60.0
+"""After those, how long it takes until one more is allowed."""
 _LOOKUPS_AT_ONCE: Final = 16
-_READABLE_MAX: Final = 100_000
+_LISTED_PER_TWIN: Final = 50
+"""How many twins of a list cost about as much as the search for a missing one."""
 
 
 class Screening:
-    """What one outbox has learnt about its identity's rights, mostly within the last minute."""
+    """Keeps account of one outbox's rejected transactions, and asks nodes before it sends."""
 
     def __init__(self) -> None:
-        self._minute_ends_at = 0.0
-        self._rejections = 0
-        self._readable = set[tuple[str, str]]()
-        """The properties that the identity may read, by twin and name."""
-        self._writes_unseen = False
-        """Whether the ledger has taken a transaction whose simulation failed."""
-        self._is_doubted = False
-        """Whether the transaction that is sent next failed in its simulation."""
+        self._paid_off_at = 0.0
+        """When all rejections so far are forgiven, by the monotonic clock."""
 
-    def _begin_minute_if_due(self) -> None:
-        if time.monotonic() > self._minute_ends_at or len(self._readable) > _READABLE_MAX:
-            self._minute_ends_at, self._rejections = time.monotonic() + 60, 0
-            self._readable.clear()
+    @property
+    def is_spent(self) -> bool:
+        """Whether the ledger has rejected so many transactions that a node is believed instead."""
+        owed = (self._paid_off_at - time.monotonic()) / _SECONDS_PER_REJECTION
+        return owed > REJECTIONS_MAX - 1
 
-    async def foreseen(self, ledger: Ledger, operations: Sequence[Operation]) -> Rejected | None:
-        """Returns the rejection that a simulation shows, if it is to be believed.
+    def note_outcome(self, *, is_rejected: bool, was_doubted: bool) -> None:
+        """Counts a transaction. If a simulation was wrong about it, the count begins anew."""
+        now = time.monotonic()
+        if is_rejected:
+            latest = now + REJECTIONS_MAX * _SECONDS_PER_REJECTION
+            self._paid_off_at = min(max(self._paid_off_at, now) + _SECONDS_PER_REJECTION, latest)
+        elif was_doubted:
+            self._paid_off_at = now
 
-        A simulation takes a twin that the identity may write but not read for absent. So only the
-        ledger decides that one is absent, until it has agreed too often.
+    async def unlisted(self, ledger: Ledger, rows: Sequence[Row]) -> list[Row]:
+        """Returns rows whose twins a node's list lacks. That is far faster than a search for each.
+
+        A list also lacks twins that the identity may only write, which is enough for most samples.
         """
-        self._begin_minute_if_due()
-        self._is_doubted = False
-        with suppress(LedgerError):  # this identity may not simulate it, so the ledger decides
-            try:
-                await ledger.simulate(*operations)
-            except Rejected as error:
-                is_flood = self._rejections >= REJECTIONS_PER_MINUTE and not self._writes_unseen
-                if error.code in ABOUT_SAMPLES or is_flood:
-                    return error
-                self._is_doubted = True
-        return None
-
-    def note_outcome(self, *, is_rejected: bool) -> None:
-        """Learns from the outcome of a transaction that was sent."""
-        self._begin_minute_if_due()
-        self._rejections += is_rejected
-        self._writes_unseen |= self._is_doubted and not is_rejected
-        self._is_doubted = False
+        if not self.is_spent:
+            rows = [row for row in rows if row.kind == Kind.PROPERTY or row.unit]
+        if not (absent := {row.twin for row in rows}):
+            return []
+        first, last, left = min(absent), max(absent), _LISTED_PER_TWIN * len(absent)
+        listing = ledger.twins.summaries(after=first[:-1])
+        async with aclosing(listing) as twins:
+            async for twin in twins:
+                absent.discard(twin.id)
+                if twin.id >= last or (left := left - 1) == 0:
+                    last = twin.id
+                    break
+        return [row for row in rows if row.twin in absent and row.twin <= last]
 
     async def perhaps_private(self, ledger: Ledger, rows: Sequence[Row]) -> dict[str, LedgerError]:
         """Returns the reason for each property among the rows that is not known to be public."""
-        self._begin_minute_if_due()
         by_twin: dict[str, dict[str, Row]] = {}
         for row in rows:
             if row.kind == Kind.PROPERTY:
@@ -94,17 +91,13 @@ class Screening:
         return reasons
 
     async def _may_read(self, ledger: Ledger, row: Row) -> bool:
-        if (row.twin, row.name) in self._readable:
-            return True
+        """Asks every time: once a property is hidden, nothing shows that it became private."""
         try:
             explanation = await ledger.access.explain(row.twin, f"reported/{row.name}")
         except LedgerError as error:
             if error.code in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_POLICY_PATH):
                 return False
             raise
-        if any(
+        return any(
             each.permission is Permission.READ and each.allowed for each in explanation.decisions
-        ):
-            self._readable.add((row.twin, row.name))
-            return True
-        return False
+        )

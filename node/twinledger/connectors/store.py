@@ -28,7 +28,8 @@ SEEN_MAX: Final = 500_000
 """How many of the latest readings are remembered, to recognise their repeats."""
 REJECTED_MAX: Final = 100_000
 REJECTED_BYTES_MAX: Final = 64 * 2**20
-"""The most that is kept of rejected readings. The oldest are discarded, and counted."""
+"""The most that is kept of rejected readings. The oldest are discarded, and counted; first those
+without a twin, since a publisher can invent any number of them."""
 _DETAIL_LENGTH_MAX: Final = 300
 _APPLICATION_ID: Final = int.from_bytes(b"TLO1")
 """Marks the file as an outbox of this format."""
@@ -37,6 +38,10 @@ _ROW: Final = "kind, twin, name, time_us, value, id, unit"
 _COLUMNS: Final = (
     "kind TEXT, twin TEXT, name TEXT, time_us INTEGER, value BLOB, unit TEXT, size INTEGER"
 )
+_SUBJECT: Final = "kind || ' ' || name || ' of ' || twin"
+_HAS_TWIN: Final = "code NOT IN ('TWIN_NOT_FOUND', 'PROPERTY_UNSEEN')"
+_RETRIED: Final = "NOT (kind = 'answer' AND code IN ('TWIN_NOT_FOUND', 'COMMAND_NOT_FOUND'))"
+"""An answer that came before its request must not answer it later."""
 _SCHEMA: Final = f"""
 BEGIN;
 CREATE TABLE state (
@@ -46,8 +51,10 @@ CREATE TABLE state (
     rejected_bytes INTEGER DEFAULT 0, discarded INTEGER DEFAULT 0, retry INTEGER DEFAULT 0
 );
 CREATE TABLE queue (id INTEGER PRIMARY KEY AUTOINCREMENT, {_COLUMNS});
+CREATE INDEX queue_subjects ON queue ({_SUBJECT});
 CREATE TABLE rejected (id INTEGER PRIMARY KEY, {_COLUMNS}, code TEXT, detail TEXT);
 CREATE INDEX rejected_properties ON rejected (twin, name) WHERE kind = 'property';
+CREATE INDEX rejected_worth ON rejected ({_HAS_TWIN});
 CREATE TABLE pending (id BLOB, raw BLOB, expires_at_us INTEGER, height INTEGER, row_ids TEXT);
 CREATE TABLE seen (id INTEGER PRIMARY KEY, digest BLOB UNIQUE);
 CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
@@ -163,7 +170,9 @@ class Store:
         status: The counts after the latest step. Any thread may read it.
     """
 
-    def __init__(self, path: Path, chain_id: bytes, identity: str, max_bytes: int) -> None:
+    def __init__(
+        self, path: Path, chain_id: bytes, identity: str, max_bytes: int, inherit_from: str = ""
+    ) -> None:
         """Opens or creates the file, and locks it against other outboxes.
 
         Raises:
@@ -182,12 +191,15 @@ class Store:
                 path.touch(0o600)
                 sync_directory(path.parent)
             self._database = stack.enter_context(closing(_connect(path)))
-            self._prepare(chain_id, identity)
+            self._prepare(chain_id, identity, inherit_from)
             with self._step() as execute:
-                execute("UPDATE state SET max_bytes = ?, problems = '[]'", (max_bytes,))
+                execute(
+                    "UPDATE state SET identity = ?, max_bytes = ?, problems = '[]'",
+                    (identity, max_bytes),
+                )
             self.close = stack.pop_all().close
 
-    def _prepare(self, chain_id: bytes, identity: str) -> None:
+    def _prepare(self, chain_id: bytes, identity: str, inherit_from: str) -> None:
         execute = self._database.execute
         execute("PRAGMA synchronous = FULL")
         if execute("SELECT count(*) FROM sqlite_master").fetchone() == (0,):
@@ -198,7 +210,7 @@ class Store:
         _require_outbox(self._database, self._path)
         execute("PRAGMA cache_size = -32000")  # in KiB: the index of `seen` is read at random
         its_chain_id, its_identity = execute("SELECT chain_id, identity FROM state").fetchone()
-        if (its_chain_id, its_identity) != (chain_id, identity):
+        if its_chain_id != chain_id or its_identity not in (identity, inherit_from):
             owner = f"{printable(its_identity)} on chain {its_chain_id.hex()}"
             raise LedgerError(Code.OUTBOX_FOREIGN, f"{self._path} is that of {owner}")
 
@@ -243,11 +255,24 @@ class Store:
 
     def oldest(self, count_max: int, bytes_max: int, without: Collection[str]) -> list[Row]:
         """Returns the oldest rows of the queue, but none of the subjects in `without`."""
-        subject = "kind || ' ' || name || ' of ' || twin"
-        query = f"SELECT {_ROW} FROM queue WHERE {subject} NOT {_AMONG} ORDER BY id LIMIT ?"
+        condition = f"{_SUBJECT} NOT {_AMONG}"
+        return self._first(condition, json.dumps([*without]), count_max, bytes_max)
+
+    def shares(self, count_max: int, bytes_max: int, subjects: Collection[str]) -> list[Row]:
+        """Returns the oldest rows of each subject: an equal share, or one, while there is room."""
+        rows, count = list[Row](), max(len(subjects), 1)
+        share = 1 + count_max // count, bytes_max // count
+        for subject in subjects:
+            rows += (own := self._first(f"{_SUBJECT} = ?", subject, *share))
+            if (bytes_max := bytes_max - sum(row.size for row in own)) <= 0:
+                break
+        return rows
+
+    def _first(self, condition: str, value: str, count_max: int, bytes_max: int) -> list[Row]:
+        query = f"SELECT {_ROW} FROM queue WHERE {condition} ORDER BY id LIMIT ?"
         rows = []
         with _typed_errors(self._path), closing(self._database.cursor()) as cursor:
-            for row in map(Row._make, cursor.execute(query, (json.dumps([*without]), count_max))):
+            for row in map(Row._make, cursor.execute(query, (value, count_max))):
                 rows.append(row)
                 if (bytes_max := bytes_max - row.size) <= 0:
                     break
@@ -304,8 +329,11 @@ class Store:
             copy = f"INSERT INTO rejected SELECT *, ?, ? FROM queue WHERE id {_AMONG}"
             execute(copy, (*reason, _ids(rows)))
             self._count(rejected=len(rows), rejected_bytes=self._dequeue(rows))
+            # The device's true answer may equal one that came too early.
+            answers = [(row.digest,) for row in rows if row.kind == Kind.ANSWER]
+            self._database.executemany("DELETE FROM seen WHERE digest = ?", answers)
             is_full = "SELECT rejected > ? OR rejected_bytes > ? FROM state"
-            oldest = "id IN (SELECT id FROM rejected ORDER BY id LIMIT ?)"
+            oldest = f"id IN (SELECT id FROM rejected ORDER BY {_HAS_TWIN}, id LIMIT ?)"
             while execute(is_full, (REJECTED_MAX, REJECTED_BYTES_MAX)).fetchone()[0]:
                 self._count(discarded=self._unreject(oldest, 1 + REJECTED_MAX // 1000)[0])
 
@@ -332,9 +360,8 @@ class Store:
             if self._database.execute("SELECT retry FROM state").fetchone() == (0,):
                 return False
         with self._step() as execute:
-            chosen = (
-                f"code != 'READING_UNCERTAIN' OR (SELECT retry FROM state) & {_RETRY_UNCERTAIN}"
-            )
+            also_uncertain = f"(SELECT retry FROM state) & {_RETRY_UNCERTAIN}"
+            chosen = f"{_RETRIED} AND (code != 'READING_UNCERTAIN' OR {also_uncertain})"
             columns = f"{_ROW}, size"
             execute(f"INSERT INTO queue ({columns}) SELECT {columns} FROM rejected WHERE {chosen}")
             count, size = self._unreject(chosen)
@@ -388,7 +415,9 @@ def request_retry(path: Path | str, *, uncertain: bool = False) -> int:
     Raises as `read_status` does.
     """
     with _visiting(Path(path)) as database:
-        query = "SELECT count(*) FROM rejected WHERE ? OR code != 'READING_UNCERTAIN'"
+        query = (
+            f"SELECT count(*) FROM rejected WHERE {_RETRIED} AND (? OR code != 'READING_UNCERTAIN')"
+        )
         (count,) = database.execute(query, (uncertain,)).fetchone()
         request = _RETRY_UNCERTAIN if uncertain else _RETRY_REJECTED
         database.execute("UPDATE state SET retry = retry | ?", (request,))

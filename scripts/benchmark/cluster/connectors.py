@@ -3,13 +3,20 @@
     scripts/bench connectors --seconds 5
 
 Each is given single samples of ten sensors for so long. The time ends when all are on the ledger.
+The MQTT connector gets them from Mosquitto with QoS 1, if that and its clients are installed.
 """
 
 import asyncio
 import itertools
+import json
+import os
+import shutil
+import socket
+import subprocess
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
@@ -17,11 +24,21 @@ import click
 from scripts.benchmark.cluster.telemetry import SENSORS
 from scripts.benchmark.systems import ledger
 from twinledger.client import Ledger
-from twinledger.connectors import Outbox, Reading
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.connectors import Outbox, Reading, read_status
+from twinledger.connectors.mqtt import running
+from twinledger.connectors.mqtt.settings import Settings
+from twinledger.devnet.creation import HOST, free_ports
+from twinledger.devnet.layout import Layout, profile_path
 from twinledger.ledger.errors import invariant
 
 _START_US = 1_700_000_000_000_000
 _numbers = itertools.count()
+_PUBLISHED_AHEAD = 10_000
+_MQTT_FORMS = {
+    "JSON with a time": {"value_at": "v", "time_at": "t", "time_unit": "us"},
+    "bare numbers": {},
+}
 
 Sample = tuple[str, int, float]
 """A twin, a time and a value."""
@@ -69,6 +86,69 @@ async def _measure_outbox(outbox: Outbox, seconds: float) -> None:
     invariant(status.recorded == status.accepted, "the outbox has not recorded every sample")
 
 
+@contextmanager
+def _broker(program: str, folder: Path) -> Iterator[int]:
+    """Runs Mosquitto with an unlimited queue, and yields its port."""
+    (port,) = free_ports(1)
+    lines = f"listener {port} {HOST}", "allow_anonymous true", "max_queued_messages 0"
+    (config := folder / "mosquitto.conf").write_text("\n".join([*lines, "set_tcp_nodelay true\n"]))
+    with subprocess.Popen([program, "-c", config], stderr=subprocess.DEVNULL) as process:
+        try:
+            while True:
+                invariant(process.poll() is None, "Mosquitto has not started")
+                with socket.socket() as probe:
+                    if probe.connect_ex((HOST, port)) == 0:
+                        break
+                time.sleep(0.01)
+            yield port
+        finally:
+            process.terminate()
+
+
+async def _measure_mqtt(layout: Layout, folder: Path, port: int, form: str, seconds: float) -> None:
+    """Runs the connector in this process. Each call of `mosquitto_pub` plays one sensor."""
+    name, sent = form.split(maxsplit=1)[0], 0
+    file, subscribed = folder / f"{name}.db", asyncio.Event()
+    mapping = {"topic": f"{name}/{{twin}}", "twin": "{twin}", "series": name, **_MQTT_FORMS[form]}
+    settings = Settings.model_validate(
+        {
+            "ledger": {"profile": profile_path(layout.path)},
+            "broker": {"address": f"{HOST}:{port}", "client_id": name, "tls": False},
+            "outbox": {"file": file},
+            "readings": [mapping],
+        }
+    )
+    connector = asyncio.create_task(
+        running.run(settings, layout.identity(), lambda _: None, lambda _: subscribed.set())
+    )
+
+    async def until(condition: Callable[[], bool]) -> None:
+        while not condition():
+            invariant(not connector.done() and not read_status(file).rejected, "it has failed")
+            await asyncio.sleep(0.05)
+
+    async def publish(samples: Sequence[Sample]) -> None:
+        nonlocal sent
+        lines = [json.dumps({"v": v, "t": t} if _MQTT_FORMS[form] else v) for _, t, v in samples]
+        topic = f"{name}/{ledger.twin_name(sent // len(samples) % SENSORS)}"
+        command = ["mosquitto_pub", "-h", HOST, "-p", str(port), "-q", "1", "-l", "-t", topic]
+        await asyncio.to_thread(
+            subprocess.run, command, input="\n".join(lines).encode(), check=True
+        )
+        sent += len(samples)
+        await until(lambda: read_status(file).accepted >= sent - _PUBLISHED_AHEAD)
+
+    async def flush() -> None:
+        await until(lambda: read_status(file).recorded == sent)
+
+    try:
+        await asyncio.wait_for(subscribed.wait(), 60)
+        at_once = min(_PUBLISHED_AHEAD // 2, 1 + int(1000 * seconds))
+        await _measure(f"MQTT, {form}", publish, flush, at_once, seconds)
+    finally:
+        await cancel_and_wait(connector)
+
+
 async def _run(folder: Path, seconds: float) -> None:
     async with ledger.consortium(folder / "ledger") as nodes:
         client = nodes.client
@@ -79,11 +159,18 @@ async def _run(folder: Path, seconds: float) -> None:
         outbox = Outbox(folder / "outbox.db", profile=client.profile, identity=client.identity)
         async with outbox:
             await _measure_outbox(outbox, seconds)
+        program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
+        if program is None or not shutil.which("mosquitto_pub"):
+            click.echo("\nMQTT is not measured: sudo apt-get install mosquitto mosquitto-clients")
+            return
+        with _broker(program, folder) as port:
+            for form in _MQTT_FORMS:
+                await _measure_mqtt(nodes.devnet.layout, folder, port, form, seconds)
 
 
 @click.command()
 @click.option("--seconds", default=5.0, show_default=True, help="How long each rate is measured.")
 def main(seconds: float) -> None:
-    """Prints the rate of recording through an outbox, beside that of a batcher."""
+    """Prints the rate of recording through an outbox and through MQTT, beside that of a batcher."""
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as directory:
         asyncio.run(_run(Path(directory), seconds))

@@ -9,13 +9,14 @@ from typing import Self
 
 from tests.mosquitto import DEADLINE_S, Mosquitto
 from twinledger.connectors import Status, read_status
+from twinledger.connectors.mqtt.settings import BrokerSection
 from twinledger.devnet.layout import Layout, profile_path
 
 SIGNER = "utility/admin"
 
 
 def settings_file(
-    folder: Path, layout: Layout, broker: Mosquitto, rest: str, signer=SIGNER
+    folder: Path, layout: Layout, broker: Mosquitto | BrokerSection, rest: str, signer=SIGNER
 ) -> Path:
     """Writes a settings file; `rest` begins within [broker]."""
     path = folder / "my plant.toml"

@@ -40,6 +40,9 @@ def test_a_flood_of_subjects_is_counted_under_one():
         problems.report(f"plant/{number}", ERROR)
     assert len(reports) == len(problems.open) == PROBLEMS_MAX + 1
     assert (problems.open[-1].subject, problems.open[-1].count) == (OTHERS, 50)
+    problems.report("the ledger", LedgerError(Code.READINGS_DELAYED))
+    problems.resolve("the ledger")
+    assert [(each.subject, each.ended) for each in reports[-1:]] == [("the ledger", True)]
 
 
 def test_a_hostile_subject_or_detail_cannot_control_a_terminal():

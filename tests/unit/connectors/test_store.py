@@ -82,3 +82,13 @@ def test_a_retry_never_puts_an_older_value_of_a_property_over_a_newer_one(store,
     request_retry(tmp_path / "outbox.db")
     store.requeue()
     assert queued(store) == [newer]
+
+
+def test_readings_of_invented_twins_push_out_no_other_rejected_one(store, tmp_path, monkeypatch):
+    monkeypatch.setattr(module, "REJECTED_MAX", 3)
+    store.add(rows(range(6)), {})
+    store.reject(queued(store)[:1], LedgerError(Code.UNIT_MISMATCH))
+    store.reject(queued(store), ERROR)
+    request_retry(tmp_path / "outbox.db")
+    store.requeue()
+    assert [row.time_us for row in queued(store)] == [0, 4, 5]

@@ -47,6 +47,7 @@ async def run(
         settings.outbox.file,
         profile=settings.ledger.profile,
         identity=identity,
+        inherit_from=settings.outbox.inherit_from,
         max_bytes=settings.outbox.max_mib << 20,
         max_age_seconds=settings.outbox.max_age_seconds,
         one_by_one=settings.outbox.one_by_one,

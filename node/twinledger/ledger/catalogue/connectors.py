@@ -21,7 +21,8 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.OUTBOX_FOREIGN: Entry(
         "The outbox belongs to another identity or another ledger",
-        "Use the key and the profile that it was made with, or name a new file.",
+        "Use the key and the profile that it was made with, or name a new file. To replace "
+        "the identity, set the outbox's inherit_from to the old name.",
         STATE,
     ),
     Code.OUTBOX_INVALID: Entry(
@@ -57,6 +58,12 @@ CONNECTORS: dict[Code, Entry] = {
         "sent as soon as the ledger takes them.",
         DOWN,
         waiting_helps=True,
+    ),
+    Code.READINGS_STRANDED: Entry(
+        "The connector's identity can no longer sign, so readings stay in the outbox",
+        "Admit a new identity, and restart the connector with its key and with the outbox's "
+        "inherit_from set to the old name.",
+        DENIED,
     ),
     Code.READING_UNCERTAIN: Entry(
         "The nodes no longer know whether these readings were recorded, and this identity cannot "

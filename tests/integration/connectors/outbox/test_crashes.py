@@ -16,7 +16,7 @@ from tests.integration.connectors.outbox import dying_connector
 from tests.integration.connectors.outbox.dying_connector import dying_at, relay
 from tests.integration.connectors.outbox.plant import START_US, Plant, values
 from tests.integration.single_node import SingleNode
-from twinledger.client import Code, Ledger, LedgerError, OutcomeUnknown
+from twinledger.client import Code, Identity, Ledger, LedgerError, OutcomeUnknown, Role
 from twinledger.client.twins import Twins
 from twinledger.connectors import Reading, read_rejections, read_status
 
@@ -105,6 +105,46 @@ def test_what_expired_before_the_node_restarted_is_signed_anew(tmp_path):
         asyncio.run(add_a_block())
     with node:
         assert asyncio.run(recorded_after_a_restart(plant, tmp_path, twin)) == [0, 1, 2]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_idle", [True, False])
+@pytest.mark.parametrize("is_revoked", [True, False])
+@pytest.mark.parametrize("point", [BEFORE_SENDING, AFTER_SENDING])
+def test_what_expired_while_connector_and_node_were_down_is_recorded_once(
+    tmp_path, point, is_revoked, is_idle
+):
+    """The node's certificate is past its date too, which must change nothing."""
+    lifetime_seconds = 8 if point == AFTER_SENDING else 1e-6
+
+    async def crash(plant: Plant) -> str:
+        async with plant.connect() as ledger:
+            twin = await plant.new_twin(ledger)
+            sign = partialmethod(Ledger.sign, lifetime_seconds=lifetime_seconds)
+            with patch.object(Ledger, "sign", sign):
+                assert await crashes(plant, tmp_path, twin, point)
+            if is_revoked:
+                await ledger.identities.revoke(plant.device.name)
+                plant.device = new = Identity.generate("utility/successor")
+                await ledger.identities.admit(new.name, new.public_key, Role.DEVICE)
+            await asyncio.sleep(lifetime_seconds)
+            if not is_idle:
+                await ledger.twins.update(twin, set={"state": "on"})
+        return twin
+
+    async def recover(plant: Plant, twin: str) -> list[object]:
+        outbox = plant.outbox(tmp_path, inherit_from="utility/gateway")
+        await relay(outbox, twin, with_stray=False)
+        async with plant.connect() as ledger:
+            return await values(ledger, twin)
+
+    with patch("tests.integration.single_node.CERTIFICATE_VALIDITY_US", 10**6):
+        node = SingleNode(tmp_path)
+    with node:
+        plant = Plant(node)
+        twin = asyncio.run(crash(plant))
+    with node:
+        assert asyncio.run(recover(plant, twin)) == [0, 1, 2]
 
 
 @pytest.fixture

@@ -88,7 +88,7 @@ def test_a_missing_twin_stops_no_other_is_reported_once_and_can_be_retried(plant
 
 
 def test_a_series_that_was_rejected_is_paused_while_others_go_on(plant, tmp_path, monkeypatch):
-    monkeypatch.setattr("twinledger.connectors.delivery._PAUSE_SECONDS_MIN", 300)
+    monkeypatch.setattr("twinledger.connectors.turns._PAUSE_SECONDS_MIN", 300)
 
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path, max_age_seconds=0) as outbox:
@@ -157,7 +157,7 @@ def test_an_identity_that_may_only_write_records_samples_but_no_properties(plant
 
 
 def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_path, monkeypatch):
-    monkeypatch.setattr("twinledger.connectors.screening.REJECTIONS_PER_MINUTE", 2)
+    monkeypatch.setattr("twinledger.connectors.screening.REJECTIONS_MAX", 2)
     monkeypatch.setattr("twinledger.connectors.screening.time", Mock(monotonic=lambda: 1))
 
     async def run() -> None:

@@ -1,0 +1,124 @@
+"""Decides which rows a round sends, so that neither floods nor rejections hold up healthy series.
+
+Anybody who may publish can invent twins and series, and each takes a search to be set aside. So a
+round first sends the subjects that the ledger has taken before, and then tries only some new ones.
+A subject with a rejection is paused, so that its readings are tried together.
+"""
+
+import time
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from twinledger.connectors.readings import Kind, Row
+
+_NEW_SUBJECTS_MIN: Final = 64
+"""How many new subjects a round tries. That doubles while more wait and none is rejected."""
+_TRANSACTIONS_MAX: Final = 16
+"""The most rows of one subject in a round, where each may need a transaction of its own."""
+_PAUSE_SECONDS_MIN: Final = 2.0
+_PAUSE_SECONDS_MAX: Final = 300.0
+_SUBJECTS_MAX: Final = 100_000
+
+
+class _Pause(NamedTuple):
+    seconds: float
+    ends_at: float
+
+
+class Group(NamedTuple):
+    """Rows that are sent together, and whether a rejection is likely enough to simulate first."""
+
+    rows: list[Row]
+    is_doubtful: bool
+
+
+class Turns:
+    """The standing of each subject since the outbox was opened.
+
+    Attributes:
+        recorded: The subjects of which the ledger has taken a row, as keys.
+        rejected: The subjects with a rejection in the latest round.
+    """
+
+    def __init__(self, one_by_one: bool) -> None:
+        self.recorded: dict[str, None] = {}
+        self.rejected = set[str]()
+        self._one_by_one = one_by_one
+        self._pauses: dict[str, _Pause] = {}
+        """The subjects whose latest turn had a rejection."""
+        self._new_subjects_max = _NEW_SUBJECTS_MIN
+        self._has_more_new = False
+
+    def paused(self) -> set[str]:
+        """Returns the subjects that must wait now."""
+        now = time.monotonic()
+        return {subject for subject, pause in self._pauses.items() if pause.ends_at > now}
+
+    def end_pauses(self) -> None:
+        """Has the next round try the paused subjects too."""
+        self._pauses = {key: each._replace(ends_at=0) for key, each in self._pauses.items()}
+
+    def strays(self, rows: Iterable[Row]) -> list[Row]:
+        """Returns the rows of new subjects, if these are too many and some were just rejected."""
+        new = [row for row in rows if row.subject not in self.recorded] if self.rejected else []
+        return new if len(by_subject(new)) > _NEW_SUBJECTS_MIN else []
+
+    def begin_round(self, rows: Sequence[Row]) -> list[Group]:
+        """Returns the groups to send, in their order. Rows that are in none stay in the queue."""
+        is_growing = self._has_more_new and not self.rejected
+        self._new_subjects_max = 2 * self._new_subjects_max if is_growing else _NEW_SUBJECTS_MIN
+        self.rejected.clear()
+        subjects = by_subject(rows)
+        new = [subject for subject in subjects if subject not in self.recorded]
+        self._has_more_new = len(new) > self._new_subjects_max
+        for subject in new[self._new_subjects_max :]:
+            del subjects[subject]
+        healthy, untried, suspects = list[Row](), list[Row](), list[Group]()
+        for subject, own in subjects.items():
+            if own[0].kind == Kind.ANSWER or (self._one_by_one and own[0].kind == Kind.SAMPLE):
+                del own[_TRANSACTIONS_MAX:]
+            if subject in self._pauses:
+                suspects.append(Group(own, is_doubtful=True))
+            else:
+                (healthy if subject in self.recorded else untried).extend(own)
+        return [
+            Group(in_order(healthy), is_doubtful=False),
+            Group(in_order(untried), is_doubtful=True),
+            *suspects,
+        ]
+
+    def note_recorded(self, rows: Iterable[Row]) -> None:
+        """Trusts the subjects of these rows. One that is only partly bad is paused only briefly."""
+        for subject in by_subject(rows):
+            self.recorded.pop(subject, None)
+            self.recorded[subject] = None
+            if self._pauses.pop(subject, None) and subject in self.rejected:
+                self._pause(subject)
+        while len(self.recorded) > _SUBJECTS_MAX:
+            del self.recorded[next(iter(self.recorded))]
+
+    def note_rejected(self, row: Row) -> None:
+        """Pauses a row's subject, but no command: its next answer has a deadline."""
+        if row.subject not in self.rejected and row.kind != Kind.ANSWER:
+            self._pause(row.subject)
+        self.rejected.add(row.subject)
+
+    def _pause(self, subject: str) -> None:
+        previous = self._pauses.pop(subject, _Pause(0, 0)).seconds
+        seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
+        self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
+        if len(self._pauses) > _SUBJECTS_MAX:
+            del self._pauses[next(iter(self._pauses))]
+
+
+def by_subject(rows: Iterable[Row]) -> dict[str, list[Row]]:
+    """Groups rows by their subject, and keeps their order."""
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(row.subject, []).append(row)
+    return groups
+
+
+def in_order(rows: Iterable[Row]) -> list[Row]:
+    """Returns rows in the order of their arrival, each once."""
+    return [row for _, row in sorted({row.id: row for row in rows}.items())]
