@@ -92,7 +92,7 @@ def _broker(program: str, folder: Path) -> Iterator[int]:
     (port,) = free_ports(1)
     lines = f"listener {port} {HOST}", "allow_anonymous true", "max_queued_messages 0"
     (config := folder / "mosquitto.conf").write_text("\n".join([*lines, "set_tcp_nodelay true\n"]))
-    with subprocess.Popen([program, "-c", config], stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen([program, "-c", config], stderr=subprocess.DEVNULL) as process:  # noqa: S603
         try:
             while True:
                 invariant(process.poll() is None, "Mosquitto has not started")
