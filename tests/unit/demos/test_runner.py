@@ -38,3 +38,12 @@ def test_without_a_name_the_command_lists_every_story_in_the_package() -> None:
     folders = {file.parent.name for file in Path(demos.__file__).parent.glob("*/story.py")}
     assert "water" in folders
     assert listed == folders
+
+
+def test_every_published_file_has_its_source_and_licence_beside_it() -> None:
+    files = [*Path(demos.__file__).parent.glob("*/data/*")]
+    assert files
+    for file in files:
+        note = file.with_name("README.md").read_text()
+        assert "licen" in note.lower()
+        assert file.name == "README.md" or file.stem in note

@@ -5,7 +5,7 @@ import time
 from unittest.mock import Mock
 
 from tests.integration.connectors.outbox.plant import START_US, rejected_since, values
-from twinledger.client import Code, Permission
+from twinledger.client import Code, Ledger, Permission
 from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
 
 PUMP = {
@@ -35,6 +35,23 @@ def test_samples_keep_their_order_when_the_clock_jumps_back_and_repeats_are_drop
             assert plant.problems == []
 
     asyncio.run(run())
+
+
+def test_a_node_that_invents_a_receipt_cannot_have_readings_deleted(plant, tmp_path, monkeypatch):
+    send = Ledger.send
+
+    async def lying(ledger, transaction, *, certified=False):
+        return await send(ledger, transaction, certified=True) if certified else Mock(height=1)
+
+    async def run() -> list[object]:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin = await plant.new_twin(ledger)
+            monkeypatch.setattr(Ledger, "send", lying)
+            await outbox.put(flow(twin, [1]))
+            await outbox.flush()
+            return await values(ledger, twin)
+
+    assert asyncio.run(run()) == [1]
 
 
 def test_a_full_outbox_makes_its_caller_wait_and_loses_nothing(plant, tmp_path):

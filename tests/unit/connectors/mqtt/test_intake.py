@@ -3,8 +3,11 @@
 import asyncio
 import json
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
-from twinledger.client import Code
+import pytest
+
+from twinledger.client import Code, LedgerError
 from twinledger.connectors import Problem, Problems, Reading
 from twinledger.connectors.mqtt import intake
 from twinledger.connectors.mqtt.intake import Intake
@@ -43,6 +46,16 @@ def stored(*messages: Message, after: OutboxInMemory | None = None) -> OutboxInM
     outbox: Any = after or OutboxInMemory()
     asyncio.run(Intake(SETTINGS, outbox).store(messages))
     return outbox  # type: ignore[no-any-return]
+
+
+def test_a_message_is_acknowledged_only_once_it_is_stored() -> None:
+    stored_one, lost_one = [Message("bare/t", b"1", 1)], [Message("bare/t", b"2", 2)]
+    session = Mock(receive=AsyncMock(side_effect=[stored_one, lost_one]))
+    outbox: Any = OutboxInMemory()
+    outbox.put = AsyncMock(side_effect=[None, LedgerError(Code.OUTBOX_INVALID)])
+    with pytest.raises(LedgerError):
+        asyncio.run(Intake(SETTINGS, outbox).run(session))
+    session.acknowledge.assert_called_once_with(stored_one)
 
 
 def test_a_reused_packet_id_is_a_new_reading_unless_the_broker_says_otherwise() -> None:

@@ -8,7 +8,7 @@ from twinledger.demos.building import ifc
 
 
 def test_the_files_are_those_that_their_source_note_names():
-    note = (files("twinledger.demos.building") / "house" / "README.md").read_text()
+    note = (files("twinledger.demos.building") / "data" / "README.md").read_text()
     for firm, name in ifc.FILES.items():
         assert f"{hashlib.sha256(ifc.published(firm)).hexdigest()}  {name}" in note
 

@@ -80,6 +80,14 @@ def test_each_forecast_is_judged_by_what_the_ledger_had_at_its_own_block(mirrore
     assert (card.skipped, card.complete, card.points) == (2, True, ((10, 13.0), (20, 15.0)))
 
 
+def test_an_outcome_in_the_forecasts_own_block_is_hindsight(mirrored):
+    copy = forecast({5: 3.0}, twin="basin")
+    creations = map(op.create_twin, ("basin", "copier"))
+    mirrored.run(*creations, op.record("basin", {"level": [(5, 3.0)]}), *predict("copier", copy))
+    score = ask(mirrored, questions.score, "copier").forecast
+    assert (score.compared, score.hindsight) == (0, 1)
+
+
 def test_an_input_matches_only_if_the_ledger_had_just_that_before_the_prediction(mirrored):
     def checks(predictor):
         return [each.input_check for each in ask(mirrored, questions.score, predictor).predictions]
