@@ -26,7 +26,7 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.models import CompiledModel
-from twinledger.twins.models.describing import Part, all_parts, unit_at
+from twinledger.twins.models.describing import Part, parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
@@ -187,8 +187,7 @@ class Migration:
     async def _parts(self, model_id: str) -> dict[str, Part]:
         models = Models(self.sender, self.reads)
         records = await models.resolve(model_id, timeout_seconds=self.timeout_seconds)
-        parts = all_parts(model_id, {key: each.model for key, each in records.items()})
-        return {each.path: each for each in parts}
+        return parts_by_path(model_id, records)
 
     async def _model_after(self, twin_id: str) -> CompiledModel | None:
         """Returns the model that a twin has after the migration; None for a free label."""

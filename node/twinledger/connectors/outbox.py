@@ -14,15 +14,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
-from twinledger.client.connecting import connect
+from twinledger.client import Identity, Profile, PropertyValue, Value, connect
 from twinledger.client.connection.failures import RETRYABLE, cancel_and_wait
-from twinledger.client.wire import PropertyValue, Value, from_message, to_message
+from twinledger.client.wire import from_message, to_message
 from twinledger.connectors.delivery import LEDGER, Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row
 from twinledger.connectors.store import Status, Store, request_retry
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -4,12 +4,11 @@ import time
 from fractions import Fraction
 from typing import Final
 
-from twinledger.client.ledger import Ledger
-from twinledger.client.wire import PropertyValue
+from twinledger.client import Ledger, PropertyValue
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.models.describing import Part, all_parts, unit_at
+from twinledger.twins.models.describing import Part, parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _REMEMBER_SECONDS: Final = 300.0
@@ -107,7 +106,5 @@ class ModelUnits:
         if not model.startswith(CHECKED_PREFIX):
             return ""
         if (parts := self._parts.get(model)) is None:
-            records = await ledger.models.resolve(model)
-            models = {key: each.model for key, each in records.items()}
-            parts = self._parts[model] = {each.path: each for each in all_parts(model, models)}
+            parts = self._parts[model] = parts_by_path(model, await ledger.models.resolve(model))
         return unit_at(parts, name)

@@ -15,6 +15,7 @@ from typing import Final
 from twinledger.credentials.certificates import host_names
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import host_and_port
 
 _CONNECT_SECONDS: Final = 2.0
 _ANSWER_SECONDS: Final = 2.0
@@ -46,9 +47,8 @@ class Handshake:
 
 def probe(address: str, expected: Expected, own: Credential | None) -> Handshake:
     """Tries a handshake as a channel with these arguments would; blocks for some seconds."""
-    host, _, port = address.rpartition(":")
     try:
-        with socket.create_connection((host.strip("[]"), int(port)), _CONNECT_SECONDS) as raw:
+        with socket.create_connection(host_and_port(address), _CONNECT_SECONDS) as raw:
             raw.settimeout(_ANSWER_SECONDS)
             with _context(own).wrap_socket(raw, server_hostname=_name(expected)) as tls:
                 return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))

@@ -226,7 +226,7 @@ class Stage:
     async def run(self, *arguments: object, offline: bool = False) -> str:
         """Prints a `twinledger` command, runs it in `folder`, and returns its output.
 
-        Unless it is `offline`, the command is told the devnet.
+        Unless it is `offline`, the command gets `--devnet`.
 
         Raises:
             LedgerError: its own error if it prints JSON, else INTERNAL; TimeoutError if it hangs.

@@ -128,6 +128,12 @@ def relationship(text: str) -> RelationshipName:
     return RelationshipName(text)
 
 
+def host_and_port(address: str) -> tuple[str, int]:
+    """Splits an address; an IPv6 host loses its brackets."""
+    host, _, port = address.rpartition(":")
+    return host.strip("[]"), int(port)
+
+
 def is_address(text: str) -> bool:
     """Returns whether a text is a host:port that could be dialled."""
     match = _ADDRESS.fullmatch(text)

@@ -15,7 +15,7 @@ from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import InvalidDocuments, Ledger, ModelRecord, proofs
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.describing import Part, all_parts, label
+from twinledger.twins.models.describing import Part, label, parts_by_path
 
 _MODEL = click.argument("model_id", metavar="ID")
 _PREFIX = click.option("--prefix", default="", help="Only ids with this prefix.")
@@ -118,7 +118,7 @@ def show(model_id: str, as_json: bool, connection: Connection) -> None:
             ("registered", f"by {authors} at {time_text(origin.block_time_us)}"),
         ]
     )
-    if parts := all_parts(model_id, {key: each.model for key, each in records.items()}):
+    if parts := parts_by_path(model_id, records).values():
         click.echo()
         columns = ("PATH", "KIND", "UNIT", "WRITABLE", "FROM", "TYPE")
         print_table(columns, [_row(each, model_id) for each in parts])

@@ -10,7 +10,7 @@ from twinledger.cli.shell.arguments import value_of
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
 from twinledger.client.typed_times import parse_time
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
-from twinledger.twins.models.describing import all_parts, unit_at
+from twinledger.twins.models.describing import parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _SECTIONS: Final = {"values": Section.REPORTED, "desired": Section.DESIRED}
@@ -30,8 +30,7 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     paths += [each.path.partition("/")[2] for each in twin.opened]
     if not twin.model.startswith(CHECKED_PREFIX) or not paths:
         return {}
-    models = {key: each.model for key, each in (await ledger.models.resolve(twin.model)).items()}
-    parts = {each.path: each for each in all_parts(twin.model, models)}
+    parts = parts_by_path(twin.model, await ledger.models.resolve(twin.model))
     return {path: f" {unit}" for path in paths if (unit := unit_at(parts, path))}
 
 

@@ -11,7 +11,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NoReturn
 
-from twinledger.client.wire import Value, stated_microseconds
+from twinledger.client import Value
+from twinledger.client.wire import stated_microseconds
 from twinledger.connectors import Answer, Outbox, Reading
 from twinledger.connectors.mqtt.payloads import answer_of, content_of, reading_of
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session

@@ -15,8 +15,9 @@ from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.publishing import Publisher
 from twinledger.connectors.mqtt.session import Session, open_session
-from twinledger.connectors.mqtt.settings import Settings, host_and_port
+from twinledger.connectors.mqtt.settings import Settings
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import host_and_port
 
 _BROKER: Final = "the broker"
 _SUBSCRIBED: Final = "mqtt/subscribed"

@@ -18,9 +18,10 @@ from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties, VariableByteIntegers
 
-from twinledger.connectors.mqtt.settings import BrokerSection, host_and_port
+from twinledger.connectors.mqtt.settings import BrokerSection
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import host_and_port
 
 WINDOW: Final = 512
 """The most messages that are read and not yet stored. MQTT 5 tells the broker so."""

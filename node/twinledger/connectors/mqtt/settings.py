@@ -42,12 +42,6 @@ Topic = Annotated[Pattern, PlainValidator(_pattern)]
 TwinTopic = Annotated[Topic, AfterValidator(_of_one_twin)]
 
 
-def host_and_port(address: str) -> tuple[str, int]:
-    """Splits an address; an IPv6 host loses its brackets."""
-    host, _, port = address.rpartition(":")
-    return host.strip("[]"), int(port)
-
-
 class LedgerSection(Section):
     """The ledger, and the identity that signs; by default the profile's."""
 

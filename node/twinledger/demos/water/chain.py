@@ -7,8 +7,8 @@ must be those that the header commits to.
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator
 
-from twinledger.client import connect
-from twinledger.client.records.chain import Block, body_of
+from twinledger.client import Block, connect
+from twinledger.client.records.chain import body_of
 from twinledger.demos.stage import PATIENCE_SECONDS
 from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks
 from twinledger.devnet.layout import Layout, NodeEntry

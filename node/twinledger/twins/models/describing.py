@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from twinledger.ledger.untrusted import legible, legible_quote, printable, shortened
+from twinledger.twins.models.records import ModelRecord
 from twinledger.v1 import model_pb2
 from twinledger.v1.model_pb2 import Model
 
@@ -109,6 +110,12 @@ def all_parts(model_id: str, models: Mapping[str, Model]) -> list[Part]:
                 separator = "." if inner.kind == "relationship" else "/"
                 parts.append(inner._replace(path=f"{part.path}{separator}{inner.path}"))
     return parts
+
+
+def parts_by_path(model_id: str, records: Mapping[str, ModelRecord]) -> dict[str, Part]:
+    """Returns `all_parts` by path, given the records of the model and of all that it needs."""
+    models = {key: each.model for key, each in records.items()}
+    return {each.path: each for each in all_parts(model_id, models)}
 
 
 def _inherited(model_id: str, models: Mapping[str, Model], seen: set[str]) -> Iterator[Part]:
