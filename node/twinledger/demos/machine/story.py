@@ -158,7 +158,7 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     return [
         Figure("readings in the verified passport", len(proven), len(readings)),
         Figure("work orders in it", events, cold_spells(readings)),
-        Figure("a forged passport", refusal, "PROOF_INVALID"),
+        Figure("a forged passport", refusal, "PROOF_HISTORY"),
     ]
 
 
