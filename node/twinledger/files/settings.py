@@ -39,5 +39,10 @@ def _sentences(error: ValidationError) -> str:
     sentences = []
     for fault in error.errors():
         key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
+        if fault["type"] == "extra_forbidden":
+            text = "there is no such setting"
+        elif fault["type"] == "tuple_type":
+            is_table = isinstance(fault["input"], dict)
+            text = f"write [[{key}]], with two brackets" if is_table else "it must be a list"
         sentences.append(f"{key}: {text}" if key else text)
     return "; ".join(sentences)

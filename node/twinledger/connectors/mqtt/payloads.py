@@ -54,6 +54,8 @@ def reading_of(
         LedgerError: PAYLOAD_UNREADABLE, or the error of a name or value that no ledger takes.
     """
     value = json_form.value_from_json(_at(content, mapping.value_at))
+    if mapping.numeric:
+        value = _number(value)
     time_us = _time_us(_at(content, mapping.time_at), mapping) if mapping.time_at else arrival_us
     unit = _at(content, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
     if not isinstance(unit, str):
@@ -86,6 +88,17 @@ def _at(content: Any, path: str | None) -> Any:
         else:
             raise _unreadable(f"it has nothing at {path}")
     return content
+
+
+def _number(value: object) -> float:
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return value
+    if not isinstance(value, str):
+        raise _unreadable("its value is not a number")
+    try:
+        return float(value)
+    except ValueError:
+        raise _unreadable(f"{excerpt(value)} is not a number") from None
 
 
 def _time_us(time: Any, mapping: ReadingMapping) -> int:

@@ -20,14 +20,22 @@ def _beside_the_file(path: Path, info: ValidationInfo) -> Path:
 
 def _address(text: str) -> str:
     if not names.is_address(text):
-        raise ValueError("an address is HOST:PORT")
+        raise ValueError("an address is HOST:PORT without mqtt://, such as broker.example:8883")
     return text
 
 
 def _pattern(text: object) -> Pattern:
     if not isinstance(text, str):
         raise ValueError("a topic is a text")  # noqa: TRY004 - pydantic reports only this kind
+    if "*" in text.split("/"):
+        raise ValueError("* is no wildcard in MQTT: write + for one level, or # for the rest")
     return Pattern(text)
+
+
+def _json_path(text: str) -> str:
+    if text.startswith(("$.", "$[")):
+        raise ValueError("this is not JSONPath: write it like data.values.0")
+    return text
 
 
 def _of_one_twin(pattern: Pattern) -> Pattern:
@@ -38,6 +46,7 @@ def _of_one_twin(pattern: Pattern) -> Pattern:
 
 File = Annotated[Path, AfterValidator(_beside_the_file)]
 Address = Annotated[str, AfterValidator(_address)]
+JsonPath = Annotated[str, AfterValidator(_json_path)]
 Topic = Annotated[Pattern, PlainValidator(_pattern)]
 TwinTopic = Annotated[Topic, AfterValidator(_of_one_twin)]
 
@@ -97,11 +106,13 @@ class ReadingMapping(Section):
     twin: str
     series: str | None = None
     property: str | None = None
-    value_at: str | None = None
-    time_at: str | None = None
+    value_at: JsonPath | None = None
+    numeric: bool = False
+    """Whether the value must be a number, which may stand in quotes."""
+    time_at: JsonPath | None = None
     time_unit: Literal["s", "ms", "us", "ns"] | None = None
     unit: Annotated[str, AfterValidator(unit_named)] | None = None
-    unit_at: str | None = None
+    unit_at: JsonPath | None = None
 
     @model_validator(mode="after")
     def _check(self) -> Self:

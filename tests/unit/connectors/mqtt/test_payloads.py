@@ -14,7 +14,7 @@ from twinledger.connectors.mqtt.settings import ReadingMapping
 ARRIVAL_US = 5
 
 
-def read(payload: bytes, **keys: str | None) -> Reading:
+def read(payload: bytes, **keys: object) -> Reading:
     mapping = ReadingMapping.model_validate({"topic": "{a}", "twin": "{a}", "series": "s", **keys})
     return reading_of(mapping, {"a": "pump"}, content_of(payload), ARRIVAL_US)
 
@@ -24,6 +24,15 @@ def read(payload: bytes, **keys: str | None) -> Reading:
 )
 def test_a_bare_value_is_dated_when_it_arrives(payload: bytes, value) -> None:
     assert read(payload) == Reading("pump", "s", ARRIVAL_US, value)
+
+
+def test_a_numeric_mapping_takes_a_number_in_quotes_and_no_other_text() -> None:
+    assert read(b'{"v": "74.1"}', value_at="v").value == "74.1"
+    assert read(b'{"v": "74.1"}', value_at="v", numeric=True).value == 74.1
+    assert read(b"74", numeric=True).value == 74
+    for payload in (b"73,9", b"true", b"null", b'"nan"'):
+        with pytest.raises(LedgerError, match=r"PAYLOAD_UNREADABLE|NOT_FINITE"):
+            read(payload, numeric=True)
 
 
 @pytest.mark.parametrize(
