@@ -20,8 +20,14 @@ from twinledger.demos.water.scenario import yesterday
 from twinledger.devnet.layout import Layout
 from twinledger.rule_text import parse_rule
 
-HEIGHTS: dict[str, int] = {"machine": 1100, "parts": 1060, "patient": 1100, "building": 1100}
-"""The height in pixels of each story's picture that needs more than a laptop's screen."""
+HEIGHTS: dict[str, int] = {
+    "water-forecast": 696,
+    "machine": 862,
+    "parts": 1060,
+    "patient": 772,
+    "building": 950,
+}
+"""The height in pixels of each picture, so that it ends below the card that tells the story."""
 
 MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 """Further pictures of a story: the page for each file's name."""

@@ -11,6 +11,7 @@ DATA_COLOUR: Final = "#2b6a94"
 """Not the accent, which means proven."""
 PREDICTED_COLOUR: Final = "#8a4fa3"
 GREY: Final = "#5d6b66"
+_ALARM_COLOUR: Final = "#d9730d"
 _LINE_COLOUR: Final = "#e9eeec"
 _LARGEST: Final = 1e300
 """ECharts cannot lay out an axis whose length overflows."""
@@ -81,6 +82,11 @@ class TimeChart:
             data=data, step="end" if stepped else False, showSymbol=len(data) <= _DOTS_MAX
         )
         options["series"][0]["markLine"]["data"] = marks
+
+    def dots(self, points: Iterable[tuple[int, float]]) -> None:
+        """Adds points that call for attention."""
+        dots = {"type": "scatter", "data": _data(points), "color": _ALARM_COLOUR, "symbolSize": 10}
+        self._chart.options["series"].append(dots | {"itemStyle": {"opacity": 1}, "z": 9})
 
     def overlay(self, points: Iterable[tuple[int, float]], own_name: str, name: str) -> None:
         """Adds a dashed line of predicted values, and a legend with the names of both lines."""

@@ -223,9 +223,10 @@ def readers(twin: TwinDetail) -> None:
     """Adds who may read the twin now: by default, and by its own rules."""
     rules = twin.policy.rules
     with elements.card("Who may read this"), elements.line(classes="stack close"):
-        Tag("p", text=f"Admins and auditors of all members; operators and devices of {twin.owner}.")
+        who = f"admins and auditors of all members; operators and devices of {twin.owner}."
         if twin.contents:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
+        Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
         for rule in rules[:_RULES_MAX]:
             Tag("p", text=_rule(rule))
         if twin.policy.partial or len(rules) > _RULES_MAX:

@@ -120,13 +120,19 @@ def _gap_us(chart: Chart) -> float | None:
     return _GAP * median(pauses_us) if pauses_us and is_series(chart.key) else None
 
 
-def points(chart: Chart) -> list[tuple[int, float | None]]:
-    """Returns the times and means to draw, with None in each gap."""
+def points(chart: Chart, *, extremes: bool = False) -> list[tuple[int, float | None]]:
+    """Returns the times and means to draw, with None in each gap.
+
+    With `extremes` each bucket gives its least and greatest value, since a mean hides a short dip.
+    """
     drawn, gap_us = list[tuple[int, float | None]](), _gap_us(chart)
     for bucket in chart.buckets:
         if drawn and gap_us and bucket.from_us - drawn[-1][0] > gap_us:
             drawn.append((bucket.from_us - 1, None))
-        drawn.append((bucket.from_us, bucket.mean))
+        if extremes and bucket.min != bucket.max:
+            drawn += [(bucket.from_us, bucket.max), (bucket.from_us, bucket.min)]
+        else:
+            drawn.append((bucket.from_us, bucket.mean))
     return drawn
 
 

@@ -63,8 +63,10 @@ def _comparison(view: View, card: Scorecard) -> Comparison:
     readings = []
     if card.readable:
         key = SERIES_PREFIX + target.series
-        chart = samples.chart(view, target.twin_id, key, from_us=from_us, to_us=to_us + 1)
-        readings = twin_charts.points(chart)
+        chart = samples.chart(
+            view, target.twin_id, key, from_us=from_us, to_us=to_us + 1, points=_POINTS_MAX
+        )
+        readings = twin_charts.points(chart, extremes=card.anomaly is not None)
     return Comparison(card, readings, (from_us, to_us))
 
 
@@ -131,9 +133,11 @@ def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
     chart = TimeChart("The anomaly score over time", low=True, colour=charts.PREDICTED_COLOUR)
     threshold = card.predictions[0].threshold
     chart.show(_thinned(card), span_us=span_us, marks_us=events_us, level=threshold)
+    scores = dict(card.points)
+    chart.dots((each, scores[each]) for each in score.alarms_us[-_POINTS_MAX:] if each in scores)
     elements.note(
-        f"Above: {target.series}. Below: its score, which raises an alarm at the dashed line."
-        f" Upright lines are real events ({target.events}), which must follow an alarm within"
+        f"Above: {target.series}. Below: its score, with a dot where it raised an alarm."
+        f" Upright lines are recorded events ({target.events}), which must follow an alarm within"
         f" {words.duration(target.window_us)}."
     )
     _hindsight(score.hindsight, "event")
