@@ -85,11 +85,13 @@ class Story:
         title: Its headline, and the name of its ledger.
         members: The founders. Each runs one node; the first also runs the mirror.
         play: Plays it on running nodes.
+        check_programs: Raises if a program that it needs is missing, before any node starts.
     """
 
     title: str
     members: tuple[str, ...]
     play: "Callable[[Stage], Awaitable[Ending]]"
+    check_programs: Callable[[], object] = lambda: None
 
 
 def read_data(story: str, name: str) -> bytes:
@@ -247,6 +249,7 @@ class Stage:
         finally:
             if process.returncode is None:
                 process.kill()
+                await process.wait()
         if await process.wait() == 0:
             return stdout.decode()
         output = (stderr or stdout).decode().strip()

@@ -6,7 +6,8 @@ import sys
 import tempfile
 import threading
 import webbrowser
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
@@ -56,11 +57,33 @@ def demo(
         return
     if explore is None:
         explore = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
-    failures = _play(story, folder, short=short, explore=explore, as_json=as_json)
+    with _interrupted_when_told_to_end():
+        failures = _play(story, folder, short=short, explore=explore, as_json=as_json)
     for failure in failures:
         click.echo(f"The story failed: {failure}.", err=True)
     if failures:
         click.get_current_context().exit(1)
+
+
+@contextmanager
+def _interrupted_when_told_to_end() -> Iterator[None]:
+    """Treats SIGTERM and a closed terminal like Ctrl-C, because the nodes would outlive them."""
+    numbers = (signal.SIGHUP, signal.SIGTERM)
+
+    def interrupt(*_: object) -> None:
+        for number in numbers:  # a shell repeats SIGHUP, which must not cut the stopping short
+            signal.signal(number, signal.SIG_IGN)
+        raise KeyboardInterrupt
+
+    before = {number: signal.getsignal(number) for number in numbers}
+    for number, handler in before.items():
+        if handler is not signal.SIG_IGN:  # as under nohup
+            signal.signal(number, interrupt)
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: bool) -> list[str]:
@@ -68,6 +91,7 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: 
     from twinledger.demos.runner import ending_json, load_story, played, print_ending
 
     story = load_story(name)
+    story.check_programs()
     folder = kept or Path(tempfile.mkdtemp(prefix=f"twinledger-{name}-"))
     keep = True
     try:
@@ -80,6 +104,9 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: 
                 _explore(f"{devnet.mirror.url()}{ending.view}")
         keep = kept is not None or bool(ending.failures)
         return ending.failures
+    except KeyboardInterrupt:
+        keep = kept is not None
+        raise
     finally:
         if not keep:
             shutil.rmtree(folder)
@@ -91,10 +118,8 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: 
 
 
 def _explore(url: str) -> None:
-    """Opens the explorer, and returns on Ctrl-C or when the terminal is closed."""
+    """Opens the explorer, and returns on Ctrl-C."""
     with suppress(KeyboardInterrupt):
-        for number in (signal.SIGHUP, signal.SIGTERM):
-            signal.signal(number, signal.default_int_handler)
         click.echo(f"The explorer shows this story at {url}", err=True)
         click.echo("Ctrl-C stops it, and the nodes.", err=True)
         # Some browsers return only when their window is closed.

@@ -35,7 +35,6 @@ HORIZON_HOURS: Final = 48
 
 async def play(stage: Stage) -> Ending:
     """Plays the story."""
-    broker_program()
     readings = load_readings(short=stage.short)
 
     with stage.step("The plant registers its machine, and accepts the service company's rule"):
@@ -204,9 +203,9 @@ def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
 
 
 def leads(leads_us: Sequence[int | None]) -> str:
-    """Returns the lead of each incident as text, with a dash for one that was missed."""
-    hours = ("-" if each is None else f"{each / HOUR_US:.2g}" for each in leads_us)
-    return f"{', '.join(hours)} h ahead"
+    """Returns the lead of each incident as text."""
+    hours = ("none" if each is None else f"{each / HOUR_US:.1f}" for each in leads_us)
+    return f"hours ahead: {', '.join(hours)}"
 
 
 def cold_spells(readings: Sequence[Reading]) -> int:
@@ -235,4 +234,6 @@ def narrate(stage: Stage, time: datetime, event: str) -> None:
     stage.say(f"{time:%d %b %Y %H:%M}  {event}")
 
 
-STORY: Final = Story("The failing machine", ("plant", "service", "insurer"), play)
+STORY: Final = Story(
+    "Machine: was there a warning?", ("plant", "service", "insurer"), play, broker_program
+)
