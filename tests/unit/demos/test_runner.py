@@ -1,6 +1,7 @@
 """A story's ending as text and as JSON, and the list of stories."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -47,3 +48,16 @@ def test_every_published_file_has_its_source_and_licence_beside_it() -> None:
         note = file.with_name("README.md").read_text()
         assert "licen" in note.lower()
         assert file.name == "README.md" or file.stem in note
+
+
+@pytest.mark.parametrize("name", demos.STORIES)
+def test_every_page_has_the_same_parts_and_the_title_that_its_story_prints(name: str) -> None:
+    page = (Path(__file__).parents[3] / "docs" / "stories" / f"{name}.md").read_text()
+    title, *parts = re.findall(r"^#+ (.*)", page, re.MULTILINE)
+    assert f'"{title}"' in (Path(demos.__file__).parent / name / "story.py").read_text()
+    assert parts == [
+        "What happens",
+        "The figures of a run",
+        "What is real, and what is not",
+        "Limits",
+    ]

@@ -119,7 +119,7 @@ async def share_model(project: Project) -> None:
             *(operations.put_rule(each.id, everyone_reads) for each in own),
         )
         await ledger.content.attach("house", ifc.published(firm), name=name, readers=READERS)
-        project.stage.say(f"The firm `{firm}` adds {len(own)} elements and {name}.")
+        project.stage.say(f"The firm {firm} adds {len(own)} elements and {name}.")
 
 
 def model(kind: str) -> str:
@@ -294,4 +294,4 @@ async def compare_drawings(project: Project, girder: Element) -> list[Figure]:
     return figures
 
 
-STORY: Final = Story("One house, four firms, one dispute", FIRMS, play)
+STORY: Final = Story("Building: who changed the design, and when?", FIRMS, play)

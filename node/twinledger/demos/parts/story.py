@@ -73,8 +73,8 @@ async def play(stage: Stage) -> Ending:
     return Ending(
         [
             *recall_figures(fleet, recalled, await trace(maker, BAD_LOT, built_at)),
-            Figure("the supplier shrinks the lot", shrinking, "SIGN_OFF_MISSING"),
-            Figure("a file that lacks one car", shortened, "TRACE_INCOMPLETE"),
+            Figure("the supplier shrinks the lot", shrinking, "SIGN_OFF_MISSING", "refused"),
+            Figure("a file that lacks one car", shortened, "TRACE_INCOMPLETE", "refused"),
             Figure("members", members, len(STORY.members) + 1),
             *await remedy_figures(fleet, maker, repaired_at),
         ],
@@ -82,9 +82,7 @@ async def play(stage: Stage) -> Ending:
     )
 
 
-STORY: Final = Story(
-    title="A recall that leaves no car out", members=("maker", "supplier", "garage"), play=play
-)
+STORY: Final = Story("Parts: are those really all the cars?", ("maker", "supplier", "garage"), play)
 
 
 # What the companies sign. Each list is one transaction: all of it happens, or none.

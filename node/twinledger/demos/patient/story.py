@@ -137,7 +137,7 @@ async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]
     return [
         await _reads("after erasure: the clinic reads", stage, "clinic/admin", patient, 0),
         Figure("deletions not confirmed by signature", owed, 0),
-        Figure("files on any node that hold her name", _files_with(stage, patient.name), 0),
+        Figure("files with her name in plain text", _files_with(stage, patient.name), 0),
         Figure("  her twin's id", _files_with(stage, patient.twin), note="the id stays for ever"),
         Figure("her history, checked offline", verdict, ACCEPTED),
     ]
@@ -176,4 +176,4 @@ def _files_with(stage: Stage, text: str) -> int:
     return count
 
 
-STORY: Final = Story("Two patients, a clinic and an insurer", MEMBERS, play)
+STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play)

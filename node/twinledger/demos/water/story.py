@@ -216,4 +216,4 @@ async def _score(
     ]
 
 
-STORY: Final = Story("A repair in a water network", MEMBERS, play)
+STORY: Final = Story("Water: can this pipe be closed?", MEMBERS, play)
