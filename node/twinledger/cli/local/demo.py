@@ -103,10 +103,11 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: 
             if explore and not ending.failures:
                 _explore(f"{devnet.mirror.url()}{ending.view}")
         keep = kept is not None or bool(ending.failures)
-        return ending.failures
     except KeyboardInterrupt:
         keep = kept is not None
         raise
+    else:
+        return ending.failures
     finally:
         if not keep:
             shutil.rmtree(folder)
