@@ -13,10 +13,10 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
-from twinledger.client.connection.failures import Expired, Rejected
-from twinledger.client.ledger import Ledger, session_of
+from twinledger.client import Expired, Ledger, Rejected, Samples
+from twinledger.client.ledger import session_of
 from twinledger.client.operations import Operation
-from twinledger.client.samples import Samples, check_not_ahead
+from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending import recording
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
@@ -111,7 +111,7 @@ class Delivery:
         """Sends rows, and halves each rejected transaction until the cause is left alone."""
         limits = session_of(ledger).limits
         rows = await self._in_model_units(ledger, group.rows)
-        rows = await self._without_hopeless(rows, limits, ledger.now_us)
+        rows = await self._without_invalid(rows, limits, ledger.now_us)
         loads = deque(_loads(rows, limits, self._one_by_one))
         is_searching = group.is_doubtful
         while loads:
@@ -120,7 +120,7 @@ class Delivery:
                 loads.extendleft(reversed([*_loads(public, limits)]))
                 continue
             is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
-            doubt = await self._foreseen(ledger, load) if is_searching else None
+            doubt = await self._simulate(ledger, load) if is_searching else None
             # A twin that the identity may write but not read is absent in every simulation.
             if not doubt or doubt.code is Code.TWIN_NOT_FOUND or not _divides(search, load, doubt):
                 is_believed = doubt and self._screening.is_spent
@@ -134,7 +134,7 @@ class Delivery:
             parts = [part for half in _halves(load.rows) for part in _loads(half, limits)]
             loads.extendleft(reversed(parts))
 
-    async def _foreseen(self, ledger: Ledger, load: _Load) -> Rejected | None:
+    async def _simulate(self, ledger: Ledger, load: _Load) -> Rejected | None:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
         with suppress(LedgerError):  # this identity may not simulate it, so the ledger decides
             try:
@@ -217,19 +217,19 @@ class Delivery:
                 await self._reject(failed, reason)
         return [results.get(row.id, row) for row in rows if not row.unit or row.id in results]
 
-    async def _without_hopeless(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
+    async def _without_invalid(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
         """Sets aside the rows that this ledger's limits or time rule out; returns the others."""
-        hopeless: dict[tuple[str, Code], tuple[LedgerError, list[Row]]] = {}
+        invalid: dict[tuple[str, Code], tuple[LedgerError, list[Row]]] = {}
         checked, others = set[str](), []
         for row in rows:
             try:
                 _check(row, limits, now_us, is_first=row.subject not in checked)
             except LedgerError as error:
-                hopeless.setdefault((row.subject, error.code), (error, []))[1].append(row)
+                invalid.setdefault((row.subject, error.code), (error, []))[1].append(row)
             else:
                 checked.add(row.subject)
                 others.append(row)
-        for reason, of_subject in hopeless.values():
+        for reason, of_subject in invalid.values():
             await self._reject(of_subject, reason)
         return others
 

@@ -7,10 +7,8 @@ case the history of one of the transaction's twins decides, since it is proven t
 
 from contextlib import aclosing, suppress
 
-from twinledger.client import operations
-from twinledger.client.connection.failures import RETRYABLE, Expired, NoEffect, Rejected
-from twinledger.client.ledger import Ledger
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import Expired, Ledger, Rejected, TwinUpdate, operations
+from twinledger.client.connection.failures import RETRYABLE, NoEffect
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -6,11 +6,10 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
+from twinledger.client import Ledger, Permission
 from twinledger.client.content.private_paths import overlap
-from twinledger.client.ledger import Ledger
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.access_rules import Permission
 
 REJECTIONS_MAX: Final = 32
 """How many transactions the ledger may reject before one node's word sets readings aside."""

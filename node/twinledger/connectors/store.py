@@ -15,8 +15,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.wire import PropertyValue
+from twinledger.client import PropertyValue, SignedTransaction
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
 from twinledger.files.durable import sync_directory

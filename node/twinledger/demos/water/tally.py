@@ -51,14 +51,12 @@ class Tally:
 
     Attributes:
         chains: The counts from each node's blocks, by node.
-        acknowledged: The number of transactions for which clients hold receipts.
-        confirmed: The number of these that took effect on every node.
+        confirmed: The number of acknowledged transactions that took effect on every node.
         lost: Those that some node does not have.
         duplicated: Transactions that took effect more than once on some node.
     """
 
     chains: dict[str, NodeChain]
-    acknowledged: int
     confirmed: int
     lost: frozenset[TransactionId]
     duplicated: frozenset[TransactionId]
@@ -99,4 +97,4 @@ def tally(acknowledged: Collection[TransactionId], chains: Mapping[str, NodeChai
     per_node = [chain.effects for chain in chains.values()]
     lost = frozenset(id_ for id_ in wanted if not all(effects[id_] for effects in per_node))
     twice = frozenset(id_ for effects in per_node for id_, times in effects.items() if times > 1)
-    return Tally(dict(chains), len(wanted), len(wanted) - len(lost), lost, twice)
+    return Tally(dict(chains), len(wanted) - len(lost), lost, twice)

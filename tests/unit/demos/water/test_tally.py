@@ -31,7 +31,7 @@ def is_clean(result: Tally) -> bool:
 def test_a_clean_run_is_clean() -> None:
     result = tally(IDS, chains())
     assert is_clean(result)
-    assert (result.acknowledged, result.confirmed, result.updates) == (6, 6, 6)
+    assert (result.confirmed, result.updates) == (6, 6)
     assert not result.lost
     assert not result.duplicated
 
