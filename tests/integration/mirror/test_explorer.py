@@ -132,6 +132,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     page.set_viewport_size(PHONE)
     site.open(page, "/twins/safe-1")
     expect(page.get_by_role("row", name="code")).to_contain_text(MARKUP)
+    expect(page.locator("main .card").first.get_by_role("heading")).to_have_text("Values")
     expect(page.get_by_role("row", name="pin")).to_contain_text("erased by admin of utility")
     picture = page.get_by_role("img", name="door.gif")
     picture.scroll_into_view_if_needed()

@@ -21,7 +21,6 @@ from twinledger.devnet.layout import Layout
 from twinledger.rule_text import parse_rule
 
 HEIGHTS: dict[str, int] = {
-    "water-forecast": 696,
     "machine": 862,
     "parts": 1060,
     "patient": 772,

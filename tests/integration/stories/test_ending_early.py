@@ -33,7 +33,7 @@ def test_without_a_broker_the_machine_story_starts_nothing(tmp_path: Path) -> No
         "import runpy, shutil; shutil.which = lambda *_, **__: None;"
         "runpy.run_module('twinledger.cli', run_name='__main__')"
     )
-    command = [sys.executable, "-c", program, "demo", "machine", "--dir", tmp_path / "D"]
+    command = [sys.executable, "-c", program, "demo", "machine", "--dir", str(tmp_path / "D")]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert "apt install mosquitto" in done.stderr
     assert not (tmp_path / "D").exists()

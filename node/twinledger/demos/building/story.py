@@ -290,7 +290,8 @@ async def compare_drawings(project: Project, girder: Element) -> list[Figure]:
     for revision, expected in {"A": ACCEPTED, "B": "FILE_DIFFERS"}.items():
         check = stage.verify("drawing.proof", "--file", sheet_path(project, girder, revision))
         name = f"revision {revision} as the drawing at the first order"
-        figures.append(Figure(name, await stage.attempt(f"Revision {revision}", check), expected))
+        answer = await stage.attempt(f"Revision {revision}", check)
+        figures.append(Figure(name, answer, expected, "" if answer == ACCEPTED else "refused"))
     return figures
 
 

@@ -157,7 +157,7 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     return [
         Figure("readings in the verified passport", len(proven), len(readings)),
         Figure("work orders in it", events, cold_spells(readings)),
-        Figure("a forged passport", refusal, "PROOF_HISTORY"),
+        Figure("a forged passport", refusal, "PROOF_HISTORY", "refused"),
     ]
 
 
@@ -203,9 +203,9 @@ def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
 
 
 def leads(leads_us: Sequence[int | None]) -> str:
-    """Returns the lead of each incident as text."""
-    hours = ("none" if each is None else f"{each / HOUR_US:.1f}" for each in leads_us)
-    return f"hours ahead: {', '.join(hours)}"
+    """Returns the lead of each announced incident as text."""
+    hours = (f"{round(each / HOUR_US, 1):g}" for each in leads_us if each is not None)
+    return f"{', '.join(hours)} h ahead"
 
 
 def cold_spells(readings: Sequence[Reading]) -> int:

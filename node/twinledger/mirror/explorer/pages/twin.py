@@ -54,8 +54,9 @@ def _history(
     return sentences.with_units(view, page.items), page.next
 
 
-def _has_files(twin: TwinDetail) -> bool:
-    return any(is_file(each.path) for each in twin.contents)
+def _is_document(twin: TwinDetail) -> bool:
+    """Returns whether a twin has files, and no private values, which would say more about it."""
+    return bool(twin.contents) and all(is_file(each.path) for each in twin.contents)
 
 
 def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
@@ -63,8 +64,8 @@ def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
     numbers = [each for each in twin.values.values() if words.is_number(each.value)]
     series = [each for each in numbers if is_series(each.key) and each.key != chosen]
     charted = [each for each in numbers if each.key == chosen] + series
-    # A twin with files is a document rather than a meter: they say more than a chart.
-    changed = [] if _has_files(twin) else [each for each in numbers if each.version != 1]
+    # A document's files say more than a chart.
+    changed = [] if _is_document(twin) else [each for each in numbers if each.version != 1]
     return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
 
 
@@ -112,7 +113,7 @@ class _TwinPage:
                 # Apart from the values, or each reading would load the pictures again.
                 draw_files = partial(twin_contents.files, visit)
                 self._files = Region("its files", self._load_files, draw_files)
-            if _has_files(newest) and not charted:
+            if _is_document(newest) and not charted:
                 self._files.move_to_top()
             elif not is_series(self._main_key):  # its properties say what it is
                 history_card.move(wide)
