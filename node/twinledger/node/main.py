@@ -152,6 +152,8 @@ async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
         finally:
             await node.close()
             await _await_calls()
+        if again:
+            gc.unfreeze()  # the closed node is garbage now
 
 
 async def _await_calls() -> None:
@@ -168,7 +170,6 @@ def _freeze_garbage_collection() -> None:
 
     A full collection takes tens of milliseconds, during which nothing else runs.
     """
-    gc.unfreeze()
     gc.collect()
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)
