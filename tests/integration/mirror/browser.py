@@ -85,7 +85,8 @@ def visit(page: Page, url: str) -> None:
 
 def settle(page: Page) -> None:
     page.wait_for_function(
-        "() => window.did_handshake && !document.querySelector('.loading, [aria-busy]')"
+        "() => window.did_handshake && !document.querySelector('.loading, [aria-busy]')",
+        polling=50,  # else Chromium draws sixty frames a second while it waits
     )
 
 
