@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -10,6 +11,16 @@ from tests.integration.forking import Forker
 from twinledger.devnet.creation import PORTS_VARIABLE
 
 PORTS = range(10_000, 32_000)
+LASTING = frozenset({"plant", "rig", "served"})
+"""The fixtures whose nodes run until the session ends."""
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    """Moves the files that use lasting nodes to the end: an idle node takes 4% of a core."""
+    users = {item.path for item in items if LASTING.intersection(item.fixturenames)}
+    late = {path for path in users if path.is_relative_to(Path(__file__).parent)}
+    items.sort(key=lambda item: item.path in late)
 
 
 @pytest.fixture(scope="session", autouse=True)
