@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client import Ledger, Permission
+from twinledger.client import Ledger, Permission, Section
 from twinledger.client.content.private_paths import overlap
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError
@@ -79,15 +79,26 @@ class Screening:
     async def _reasons(self, ledger: Ledger, rows: Sequence[Row]) -> dict[str, LedgerError]:
         """Does the same for properties of one twin."""
         reasons, private = {}, await ledger.content.private_paths(rows[0].twin)
+        public = await self._public(ledger, rows[0].twin)
         for row in rows:
             if any(overlap(f"reported/{row.name}", path) for path in private):
                 detail = f"{row.name} of {row.twin}; nothing was sent"
                 reasons[row.subject] = LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-            elif not await self._may_read(ledger, row):
+            elif row.name not in public and not await self._may_read(ledger, row):
                 reasons[row.subject] = LedgerError(
                     Code.PROPERTY_UNSEEN, f"{row.name} of {row.twin}"
                 )
         return reasons
+
+    async def _public(self, ledger: Ledger, twin_id: str) -> set[str]:
+        """Returns the reported properties that have a public value; each saves a question."""
+        try:
+            twin = await ledger.twins.get(twin_id)
+        except LedgerError as error:
+            if error.code in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                return set()
+            raise
+        return {each.path for each in twin.properties if each.section is Section.REPORTED}
 
     async def _may_read(self, ledger: Ledger, row: Row) -> bool:
         """Asks every time: once a property is hidden, nothing shows that it became private."""
