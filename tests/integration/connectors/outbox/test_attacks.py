@@ -103,7 +103,7 @@ def test_a_property_that_was_just_hidden_and_made_private_is_not_sent(plant, tmp
             await ledger.access.revoke(twin, f"identity:{plant.device.name}", [Permission.READ])
             await ledger.twins.update(twin, delete=["price"])
             await ledger.twins.update(twin, set={"price": 2}, readers=[])
-            height = await ledger.linearize()
+            height = (await ledger.twins.get(twin)).height  # so it is certified
             await outbox.put([Reading(twin, "price", START_US, 3, Kind.PROPERTY)])
             await outbox.flush()
             assert await rejected_since(ledger, height) == 0
