@@ -101,9 +101,9 @@ def test_no_route_answers_without_a_login(served):
         for path in paths | tricks:
             for method in ("GET", "POST"):
                 refused = stranger.request(method, served.url + path)
-                assert (refused.status_code, refused.json()["code"]) == (401, "LOGIN_REQUIRED"), (
-                    path
-                )
+                body = refused.json()
+                error = body["messages"][0] if path.startswith("/aas/") else body
+                assert (refused.status_code, error["code"]) == (401, "LOGIN_REQUIRED"), path
         for method in ("HEAD", "OPTIONS", "PUT", "DELETE"):
             assert stranger.request(method, served.url + "/login").status_code == 401
     with pytest.raises(InvalidStatus, match="403"), socket_of(served, {}):
