@@ -154,9 +154,12 @@ class Outbox:
             marks: Values for `mark` to return, such as a position in the source. None deletes one.
 
         Raises:
-            LedgerError: BAD_REQUEST for too many marks; the error that has stopped the outbox.
+            LedgerError: BAD_REQUEST for too many marks, or a reading that is not in a list; the
+                error that has stopped the outbox.
         """
         self._require_running()
+        if isinstance(readings, Reading | Answer):
+            raise LedgerError(Code.BAD_REQUEST, "put takes a list; for one, write put([reading])")
         encoded = {key: _encoded_mark(key, value) for key, value in (marks or {}).items()}
         new = sum(value is not None and key not in self._marks for key, value in encoded.items())
         if new and len(self._marks) + new > MARKS_MAX:

@@ -95,3 +95,12 @@ def test_what_no_ledger_accepts_is_refused_when_it_is_built(build, code):
     with pytest.raises(LedgerError) as raised:
         build()
     assert raised.value.code is code
+
+
+def test_a_reading_outside_a_list_is_refused_with_the_remedy(tmp_path):
+    async def run() -> None:
+        async with outbox_in(tmp_path, on_problem=str) as outbox:
+            await outbox.put(READING)  # type: ignore[arg-type]
+
+    with pytest.raises(LedgerError, match=r"put\(\[reading\]\)"):
+        asyncio.run(run())
