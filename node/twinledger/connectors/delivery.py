@@ -87,6 +87,9 @@ class Delivery:
             self._problems.resolve(_REJECTED)
             self.end_pauses()
         rows, is_backlog = await self._due_rows()
+        if rows:
+            # Else a twin or a right from just before the reading would count as missing.
+            await ledger.linearize()
         if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
             await self._reject_unlisted(absent)
             ids = {row.id for row in absent}

@@ -37,6 +37,19 @@ def test_samples_keep_their_order_when_the_clock_jumps_back_and_repeats_are_drop
     asyncio.run(run())
 
 
+def test_a_twin_that_was_created_a_moment_ago_is_not_taken_for_missing(plant, tmp_path):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            for _ in range(4):
+                await plant.new_twin(ledger)  # so that the next head waits to be signed
+                twin = await plant.new_twin(ledger)
+                await outbox.put([Reading(twin, "flow", START_US, 1.5, unit="bar")])
+                await outbox.flush()
+            assert (outbox.status().recorded, plant.problems) == (4, [])
+
+    asyncio.run(run())
+
+
 def test_a_node_that_invents_a_receipt_cannot_have_readings_deleted(plant, tmp_path, monkeypatch):
     send = Ledger.send
 
