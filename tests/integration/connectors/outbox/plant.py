@@ -19,7 +19,7 @@ class Plant:
         self.admin = Identity(node.admin.identity, node.key)
         self.device = Identity.generate("utility/gateway")
         self.problems: list[Problem] = []
-        self._numbers = itertools.count()
+        self._numbers = itertools.count(100)  # pump-7 belongs to the example of the guide
         asyncio.run(self._admit())
 
     async def _admit(self) -> None:
