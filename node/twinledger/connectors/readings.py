@@ -23,7 +23,7 @@ _ROW_BYTES: Final = 40
 
 
 class Kind(StrEnum):
-    """What a row becomes on the ledger."""
+    """The kind of update that a row becomes on the ledger."""
 
     SAMPLE = "sample"
     """A sample of a series."""
