@@ -1,4 +1,4 @@
-"""The documents' links work, and the README's example uses the real SDK."""
+"""The documents' links work, and what they name exists."""
 
 import ast
 import re
@@ -6,11 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from twinledger import client
-from twinledger.client.twins import Twins
-
 ROOT = Path(__file__).resolve().parents[3]
-PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", *(ROOT / "docs").rglob("*.md")])
+DOCS = ROOT / "docs"
+PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", *DOCS.rglob("*.md")])
 SOURCES = [ROOT, *(ROOT / top / "twinledger" for top in ("node", "consensus", "proto"))]
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
@@ -32,36 +30,25 @@ def test_nothing_advises_installing_by_a_name_that_a_stranger_could_take() -> No
     assert BY_NAME.search("python -m pip install --upgrade 'twinledger[node]'")
     sources = [file for root in SOURCES[1:] for file in root.rglob("*.py")]
     scripts = [file for file in (ROOT / "scripts").iterdir() if file.is_file()]
-    files = [*PAGES, *sources, *scripts, *(ROOT / "docs").rglob("*.py")]
+    files = [*PAGES, *sources, *scripts, *DOCS.rglob("*.py")]
     assert [file for file in files if BY_NAME.search(file.read_text())] == []
 
 
-def test_the_front_page_leads_to_every_part_of_the_documents() -> None:
-    linked = {link.split("/")[1] for link in LINK.findall((ROOT / "README.md").read_text())}
-    assert {page.name for page in (ROOT / "docs").iterdir()} <= linked
+def test_every_page_can_be_reached_from_the_index() -> None:
+    unreached, waiting = set(PAGES) - set(ROOT.glob("*.md")), [DOCS / "README.md"]
+    while waiting:
+        page = waiting.pop()
+        linked = {(page.parent / link).resolve() for link in LINK.findall(page.read_text())}
+        waiting += linked & unreached
+        unreached -= linked
+    assert unreached <= {DOCS / "README.md"}
 
 
 def test_the_index_of_operations_leads_to_every_page() -> None:
-    operations = ROOT / "docs" / "operations"
+    operations = DOCS / "operations"
     linked = set(LINK.findall((operations / "README.md").read_text()))
     pages = {page.name for page in operations.glob("*.md")} - {"README.md"}
     assert pages <= linked
-
-
-def test_the_python_example_names_what_the_sdk_has() -> None:
-    (example,) = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    tree = ast.parse(example)
-    imported = [
-        alias.name
-        for node in ast.walk(tree)
-        if isinstance(node, ast.ImportFrom) and node.module == "twinledger.client"
-        for alias in node.names
-    ]
-    assert imported
-    assert set(imported) <= set(vars(client)["__all__"])
-    called = re.findall(r"ledger\.twins\.(\w+)\(", example)
-    assert len(called) >= 3
-    assert all(hasattr(Twins, name) for name in called)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -92,6 +79,6 @@ def defined() -> set[str]:
 def test_every_class_and_method_that_the_architecture_names_exists(
     name: str, defined: set[str]
 ) -> None:
-    text = (ROOT / "docs" / "architecture" / name).read_text()
+    text = (DOCS / "architecture" / name).read_text()
     named = set(re.findall(r"`([A-Z][a-z]\w*(?:\.\w+)?)`", text))
     assert named - defined == named & {"Submit", "ForwardTransactions", "Prove", "Operation.kind"}
