@@ -186,10 +186,10 @@ def test_a_fresh_profile_names_a_key_only_for_its_owner(
 ) -> None:
     key = Layout.load(devnet).key_file("sensors/admin")
     given, own, passed_on = (tmp_path / f"{name}.toml" for name in ("given", "own", "passed-on"))
-    assert "names no key" in run("consortium", "profile", given).stdout
-    json_of(run, "consortium", "profile", own, "--profile", given, "--key", key)
-    json_of(run, "consortium", "profile", own, "--profile", own)
-    json_of(run, "consortium", "profile", passed_on, "--profile", own)
+    assert "names no key" in run("consortium", "profile", "--out", given).stdout
+    json_of(run, "consortium", "profile", "--out", own, "--profile", given, "--key", key)
+    json_of(run, "consortium", "profile", "--out", own, "--profile", own)
+    json_of(run, "consortium", "profile", "--out", passed_on, "--profile", own)
     assert [Profile.load(file).key for file in (given, own, passed_on)] == [None, key, None]
 
 

@@ -69,7 +69,7 @@ def test_down_and_up_go_on_after_a_lost_node_was_replaced(tmp_path: Path) -> Non
     answer("devnet", "up", "--nodes", 3, "--detach")
     answer("devnet", "kill", "utility-1")
     shutil.rmtree("D/nodes/utility-1")
-    make_node("utility-2", "--identity", "D/keys/utility.admin.key")
+    make_node("utility-2", "--key", "D/keys/utility.admin.key")
     answer("consortium", "replace-node", "utility-1", "utility-2/join.json")
     assert "utility-2 is on the ledger, but not in this devnet" in printed("devnet", "status")
     with by_hand("utility-2") as new:

@@ -66,7 +66,7 @@ async def _propose(layout: Layout) -> None:
 
 def _replace(devnet: Path, output_of: Any) -> None:
     join, key = devnet / "new", devnet / "keys" / "insurer.admin.key"
-    about = ("--member", "insurer", "--node", "insurer-2", "--identity", key)
+    about = ("--member", "insurer", "--node", "insurer-2", "--key", key)
     where = ("--peer-address", "127.0.0.1:7209", "--client-address", "127.0.0.1:7109")
     answer("consortium", "join", "init", join, *about, *where)
     replaced = output_of("replace-node", "insurer-1", join / "join.json", by="insurer")

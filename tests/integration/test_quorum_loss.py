@@ -191,7 +191,7 @@ def make_join(member: str, keys: Path, tmp_path: Path) -> Path:
     run(
         *("consortium", "join", "init", tmp_path / member),
         *("--member", member, "--node", f"{member}-2"),
-        *("--identity", keys / f"{member}.admin.key"),
+        *("--key", keys / f"{member}.admin.key"),
         *("--peer-address", free_address(), "--client-address", free_address()),
     )
     return tmp_path / member / "join.json"
@@ -214,10 +214,9 @@ def sign_and_apply(loss: Loss, recovery: Path, devnet: Path, tmp_path: Path) -> 
     """Has a quorum sign the file and the fresh nodes apply it; returns the height of the fork."""
     apply = ("consortium", "recover", "apply", recovery, "--genesis", devnet / "genesis.json")
     own = ("--dir", tmp_path / "utility", "--data", loss.survivor / "data")
-    sign = ("consortium", "recover", "sign", recovery, "--identity")
+    sign = ("consortium", "recover", "sign", recovery, "--key")
     for member in MEMBERS[:2]:
         run(*sign, devnet / "keys" / f"{member}.admin.key")
-    assert refusal("consortium", "recover", "check", recovery) == "RECOVERY_QUORUM"
     assert refusal(*apply, *own) == "RECOVERY_QUORUM"
     signed = run(*sign, devnet / "keys" / "sensors.admin.key")
     assert signed["signatures_missing"] == 0
@@ -241,7 +240,7 @@ def bring_later(process: NodeProcess, devnet: Path, tmp_path: Path, recovery: Pa
     assert refusal(*brought, others) == "ACCESS_DENIED"  # its key is another member's
     run(*brought, own)
     assert refusal(*brought, own) == "SEAT_TAKEN"
-    run("consortium", "profile", tmp_path / "peers.toml", "--profile", own)
+    run("consortium", "profile", "--out", tmp_path / "peers.toml", "--profile", own)
     made = ("node", "init", "--id", "regulator-2", "--genesis", devnet / "genesis.json")
     run(*made, "--dir", tmp_path / "regulator", "--join", join_file)
     process.start((*PROGRAM, "--peers", str(tmp_path / "peers.toml")))

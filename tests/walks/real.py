@@ -261,7 +261,7 @@ class RealWorld:
         self._recovery("draft", recovery, *config, "--statement", statement, *joins)
         for machine in successors[: default_quorum(len(successors))]:
             key = self._layout.key_file(f"{machine.entry.member}/admin")
-            self._recovery("sign", recovery, "--identity", key)
+            self._recovery("sign", recovery, "--key", key)
         for machine in successors:
             folder = ("--dir", self._layout.node_folder(machine.entry))
             data = ("--data", old / "data") if machine.entry.member == survivor.entry.member else ()
@@ -467,7 +467,7 @@ class RealWorld:
     def _join_init(self, entry: NodeEntry, member: str = "") -> Path:
         """Creates a new node's keys and join file, for a new member unless `member` is given."""
         folder = self._layout.node_folder(entry)
-        identity = ("--identity", self._layout.key_file(f"{member}/admin")) if member else ()
+        identity = ("--key", self._layout.key_file(f"{member}/admin")) if member else ()
         addresses = (
             *("--peer-address", entry.peer_address),
             *("--client-address", entry.client_address),
@@ -485,7 +485,13 @@ class RealWorld:
 
     def _refresh(self) -> None:
         """Updates the devnet's profile."""
-        self._by(self._layout.members[0], "consortium", "profile", profile_path(self._layout.path))
+        self._by(
+            self._layout.members[0],
+            "consortium",
+            "profile",
+            "--out",
+            profile_path(self._layout.path),
+        )
 
     def _by(self, member: str, *words: object) -> Any:
         """Runs a command as a member's admin."""

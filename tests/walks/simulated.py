@@ -343,7 +343,7 @@ class SimulatedWorld:
         words: list[object] = ["--member", member, "--node", node_id]
         words += ["--client-address", site.address, "--peer-address", f"127.0.0.1:{port + 1}"]
         if own:
-            words += ["--identity", self.key(member)]
+            words += ["--key", self.key(member)]
         self.command("consortium", "join", "init", site.folder, *words)
         return site
 
@@ -351,7 +351,9 @@ class SimulatedWorld:
         """Starts a node that is registered on the ledger, and waits until it votes."""
         join, genesis = site.folder / "join.json", self.folder / "genesis.json"
         fresh = self.folder / "fresh.toml"
-        self.command("consortium", "profile", fresh, "--profile", self.profile(self._caller()))
+        self.command(
+            "consortium", "profile", "--out", fresh, "--profile", self.profile(self._caller())
+        )
         words = ("--id", site.node_id, "--genesis", genesis, "--dir", site.folder, "--join", join)
         self.command("node", "init", *words)
         if backup is not None:
@@ -481,7 +483,7 @@ class SimulatedWorld:
             joins += ["--join", new[-1].folder / "join.json"]
         self.command(*recover, "draft", recovery, *config, "--statement", statement, *joins)
         for member in members[:needed]:
-            self.command(*recover, "sign", recovery, "--identity", self.key(member))
+            self.command(*recover, "sign", recovery, "--key", self.key(member))
         for site in new:
             words = [recovery, "--dir", site.folder, "--genesis", self.folder / "genesis.json"]
             if site.member == survivor.member:

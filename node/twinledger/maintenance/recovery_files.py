@@ -1,15 +1,13 @@
-"""Edits, signs and checks a recovery file. It needs no data folder and no server library."""
+"""Reads, signs and checks a recovery file. It needs no data folder and no server library."""
 
 from pathlib import Path
 
 from twinledger.client import Identity, Profile
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.recovery.file import RecoveryFile, draft
+from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import judge, judge_content, missing
-from twinledger.consortium.recovery.statement import SignedStatement
 from twinledger.credentials.profile import TrustedNode
 from twinledger.files.user_files import read_file
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
 from twinledger.proofs.verify import at_fork
@@ -30,25 +28,6 @@ def signatures_missing(recovery: RecoveryFile) -> int:
 def check_complete(recovery: RecoveryFile) -> None:
     """Raises a LedgerError unless the recovery is valid and enough members have signed it."""
     judge(recovery, at_fork(recovery).consortium, recovery.chain_id)
-
-
-def with_part(recovery: RecoveryFile, part: Path) -> RecoveryFile:
-    """Returns the recovery with the statement or the join file at `part` added.
-
-    Raises:
-        LedgerError: RECOVERY_SEALED once a member has signed; the reason why the part is invalid.
-    """
-    if recovery.signatures:
-        raise LedgerError(Code.RECOVERY_SEALED, f"{recovery.signatures[0].name} has signed it")
-    raw = read_file(part, Code.RECOVERY_INVALID)
-    statements, members = list(recovery.statements), list(recovery.members)
-    try:
-        statements.append(SignedStatement.parse(raw))
-    except LedgerError:
-        members.append(JoinFile.parse(raw))
-    extended = draft(recovery.chain_id, recovery.epoch, recovery.fork, statements, members)
-    judge_content(extended, at_fork(extended).consortium, extended.chain_id)
-    return extended
 
 
 def with_signature(recovery: RecoveryFile, admin: Identity) -> RecoveryFile:

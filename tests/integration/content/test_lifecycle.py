@@ -217,7 +217,7 @@ def test_a_recovery_says_to_move_the_content_and_then_every_holder_has_it_again(
     joins = [word for each in members for word in ("--join", make_join(each, keys, tmp_path))]
     answer(*recover, "draft", recovery, *config, "--statement", statement, *joins)
     for member in members:
-        answer(*recover, "sign", recovery, "--identity", keys / f"{member}.admin.key")
+        answer(*recover, "sign", recovery, "--key", keys / f"{member}.admin.key")
     apply = (*recover, "apply", recovery, "--genesis", layout.genesis, "--dir")
     (warning,) = answer(*apply, tmp_path / THIRD, "--data", survivor / "data")["warnings"]
     assert "content-keys" in warning

@@ -192,13 +192,13 @@ def recovered(node: SingleNode, data: Path, folder: Path) -> None:
     node.client_address, node.peer_address = free_address(), free_address()
     answer(
         *("consortium", "join", "init", folder, "--member", "utility", "--node", folder.name),
-        *("--identity", key, "--peer-address", node.peer_address),
+        *("--key", key, "--peer-address", node.peer_address),
         *("--client-address", node.client_address),
     )
     answer(*recover, "statement", *config, "--out", statement)
     joining = ("--join", folder / "join.json")
     answer(*recover, "draft", recovery, *config, "--statement", statement, *joining)
-    answer(*recover, "sign", recovery, "--identity", key)
+    answer(*recover, "sign", recovery, "--key", key)
     files = ("--genesis", old / "genesis.json", "--data", old / "data")
     answer(*recover, "apply", recovery, "--dir", folder, *files)
     answer(*recover, "profile", recovery, "--out", folder / "profile.toml", "--key", key)

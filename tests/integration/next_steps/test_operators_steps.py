@@ -47,7 +47,7 @@ def test_a_founder_is_led_from_an_empty_folder_to_a_running_node(user: User):
     user.follow(Step.MAKE_JOIN_FILE, output, **new)
     user.follow(Step.ADD_FOUNDER, created, join_file="my node/join.json")
 
-    output = user.fail("GENESIS_NOT_SIGNED", "genesis", "check", "the genesis")
+    output = user.fail("GENESIS_NOT_SIGNED", "genesis", "profile", "the genesis", "--out", "p")
     key = "my node/plant.admin.key"
     user.follow(Step.SIGN_GENESIS, output, genesis_file="the genesis", admin_key=key)
     output = user.fail("GENESIS_SEALED", "genesis", "add", "the genesis", "my node/join.json")
@@ -183,7 +183,7 @@ def test_a_recovery_is_made_by_the_advice_for_its_errors(user: User, start_devne
     user.type("twin", "get", "pump-7", "--devnet", devnet)
     user.type("devnet", "down", "--dir", devnet)
     old, key = devnet / "nodes" / "utility-1", devnet / "keys" / "utility.admin.key"
-    join_file = join_init(user, "new node", "utility", "utility-2", "--identity", key)
+    join_file = join_init(user, "new node", "utility", "utility-2", "--key", key)
     Path("broken").write_text("{}")
     recover, config = ("consortium", "recover"), old / "node.toml"
 
@@ -193,8 +193,8 @@ def test_a_recovery_is_made_by_the_advice_for_its_errors(user: User, start_devne
     output = user.fail("RECOVERY_INVALID", *recover, "show", "broken")
     parts = {"node_toml": config, "statement_file": "a statement", "join_file": join_file}
     user.follow(Step.DRAFT_RECOVERY, output, answer=None, recovery_file="a recovery", **parts)
-    user.type(*recover, "sign", "a recovery", "--identity", key)
-    output = user.fail("RECOVERY_SEALED", *recover, "sign", "a recovery", "--identity", key)
+    user.type(*recover, "sign", "a recovery", "--key", key)
+    output = user.fail("RECOVERY_SEALED", *recover, "sign", "a recovery", "--key", key)
     files = {"genesis_file": devnet / "genesis.json", "data_folder": old / "data"}
     output = user.follow(
         Step.APPLY_RECOVERY,

@@ -44,7 +44,7 @@ def folder(run: Run, tmp_path: Path) -> Path:
     assert run("genesis", "create", genesis, "--name", "n", "--limit", "max_operations=10")
     assert run("genesis", "add", genesis, folder / "join.json").exit_code == 0
     key = folder / "utility.admin.key"
-    assert run("genesis", "sign", genesis, "--identity", key).exit_code == 0
+    assert run("genesis", "sign", genesis, "--key", key).exit_code == 0
     return folder
 
 

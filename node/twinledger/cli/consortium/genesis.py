@@ -27,8 +27,8 @@ from twinledger.maintenance.joining import read_join_file
 _EXAMPLE = """
 twinledger genesis create genesis.json --name "water of Net3"
 twinledger genesis add genesis.json utility.join.json
-twinledger genesis sign genesis.json --identity utility.admin.key
-twinledger genesis check genesis.json
+twinledger genesis sign genesis.json --key utility.admin.key
+twinledger genesis show genesis.json
 """
 
 
@@ -95,9 +95,9 @@ def add(file: Path, join_file: Path, as_json: bool) -> None:
         click.echo(f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.")
 
 
-@genesis.command(example="twinledger genesis sign genesis.json --identity utility.admin.key")
+@genesis.command(example="twinledger genesis sign genesis.json --key utility.admin.key")
 @click.argument("file", type=FILE)
-@click.option("--identity", "key", type=FILE, required=True, help="The key file of an admin.")
+@click.option("--key", type=FILE, required=True, help="The key file of an admin.")
 @json_option
 def sign(file: Path, key: Path, as_json: bool) -> None:
     """Signs a genesis file for a member. Read it first with `genesis show`."""
@@ -125,24 +125,7 @@ def show(file: Path, as_json: bool) -> None:
         print_json(_json(parsed))
     else:
         _print(parsed)
-
-
-@genesis.command(example="twinledger genesis check genesis.json")
-@click.argument("file", type=FILE)
-@json_option
-def check(file: Path, as_json: bool) -> None:
-    """Lists who has signed a genesis file; exits 1 unless every member has."""
-    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
-    if not as_json:
-        print_table(
-            ("MEMBER", "SIGNED BY"),
-            [(member.name, _signers(parsed, member.name)) for member in parsed.members],
-        )
-    parsed.require_signed()
-    if as_json:
-        print_json(_json(parsed))
-    else:
-        click.echo(f"Every member signed chain {parsed.chain_id.hex()}.")
+        _print_missing(parsed)
 
 
 @genesis.command(

@@ -23,8 +23,8 @@ twinledger consortium join init D --member utility --node utility-1 \\
     --peer-address 10.0.0.1:7201 --client-address 10.0.0.1:7101
 """
 _PROFILE_EXAMPLE = """
-twinledger consortium profile fresh.toml --profile profile.toml
-twinledger consortium profile admin.toml --profile fresh.toml --key plant/plant.admin.key
+twinledger consortium profile --out fresh.toml --profile profile.toml
+twinledger consortium profile --out admin.toml --profile fresh.toml --key plant/plant.admin.key
 """
 
 
@@ -80,7 +80,7 @@ def join() -> None:
     help="Where commands and programs will reach its node.",
 )
 @click.option("--admin", default="admin", show_default=True, help="Its first admin's name.")
-@click.option("--identity", type=FILE, help="The key file of an existing admin.")
+@click.option("--key", type=FILE, help="The key file of an existing admin.")
 @click.option(
     "--valid-days",
     type=click.IntRange(1, 36_500),
@@ -90,7 +90,7 @@ def join() -> None:
 )
 @sealed_option
 @json_option
-def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **about: Any) -> None:
+def init(folder: Path, key: Path | None, sealed: bool, as_json: bool, **about: Any) -> None:
     """Creates your company's keys, and the join file that introduces it to the others.
 
     The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
@@ -99,7 +99,7 @@ def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **abo
     init`).
     """
     new = NewMember(**about)
-    admin = Identity.load(identity, ask_passphrase) if identity else None
+    admin = Identity.load(key, ask_passphrase) if key else None
     join_file = make_join(folder, new, new_passphrase(folder, sealed), admin)
     file = folder / JOIN_FILE
     if as_json:
@@ -143,7 +143,7 @@ def show(as_json: bool, connection: Connection) -> None:
 
 
 @consortium.command(example=_PROFILE_EXAMPLE)
-@click.argument("out", type=FILE)
+@click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Call with this key file, and name it in the new profile.")
 @json_option
 @connection_options

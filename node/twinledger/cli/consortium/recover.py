@@ -27,11 +27,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.recovery_files import (
-    check_complete,
     profile_of,
     read_recovery,
     signatures_missing,
-    with_part,
     with_signature,
 )
 from twinledger.proofs.verify import at_fork
@@ -40,19 +38,11 @@ _EXAMPLE = """
 twinledger consortium recover statement --config utility-1/node.toml --out utility-1.statement
 twinledger consortium recover draft recovery.json --config utility-1/node.toml \\
     --statement utility-1.statement --join utility/join.json --join maker/join.json
-twinledger consortium recover sign recovery.json --identity utility.admin.key
-twinledger consortium recover check recovery.json
+twinledger consortium recover sign recovery.json --key utility.admin.key
 twinledger consortium recover apply recovery.json --dir utility --genesis genesis.json
 """
 _CONFIG = click.option(
     "--config", type=FILE, required=True, help="The survivor's node.toml. The node must be down."
-)
-
-
-_DATA = click.option(
-    "--data",
-    type=DIRECTORY,
-    help="A survivor's data folder: to check for reused ids and keys.",
 )
 
 
@@ -74,16 +64,16 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 @_CONFIG
 @click.option("--out", type=FILE, required=True, help="Where to write the statement.")
 @click.option(
-    "--identity",
+    "--key",
     type=FILE,
     help="Sign with this key file of an admin of its member, not with the node's own key.",
 )
 @json_option
-def statement(config: Path, out: Path, identity: Path | None, as_json: bool) -> None:
+def statement(config: Path, out: Path, key: Path | None, as_json: bool) -> None:
     """Writes a signed statement of how much of the ledger a surviving node has."""
     from twinledger.maintenance.recovery import make_statement
 
-    admin = Identity.load(identity, ask_passphrase) if identity else None
+    admin = Identity.load(key, ask_passphrase) if key else None
     with storage_errors():
         signed = make_statement(config, admin, ask_passphrase)
     write_new_file(out, signed.raw)
@@ -126,7 +116,7 @@ def draft_file(
     """Drafts the recovery file, on the surviving node with the newest signed ledger.
 
     Give every survivor's statement, and the join file of every member that brings a fresh node
-    (made by `consortium join init --identity` with the existing admin's key).
+    (made by `consortium join init --key` with the existing admin's key).
     """
     from twinledger.maintenance.recovery import make_draft
 
@@ -137,26 +127,12 @@ def draft_file(
     _print(recovery, as_json)
 
 
-@recover.command(example="twinledger consortium recover add recovery.json maker-1.statement")
+@recover.command(example="twinledger consortium recover sign recovery.json --key utility.admin.key")
 @click.argument("file", type=FILE)
-@click.argument("part", type=FILE)
-@json_option
-def add(file: Path, part: Path, as_json: bool) -> None:
-    """Adds a surviving node's statement or a member's join file to a recovery.
-
-    It is refused once a member has signed.
-    """
-    after = with_part(read_recovery(file), part)
-    replace_file(file, after.raw)
-    _print(after, as_json)
-
-
-@recover.command(
-    example="twinledger consortium recover sign recovery.json --identity utility.admin.key"
+@click.option("--key", type=FILE, required=True, help="The key file of an admin.")
+@click.option(
+    "--data", type=DIRECTORY, help="A survivor's data folder: to check for reused ids and keys."
 )
-@click.argument("file", type=FILE)
-@click.option("--identity", "key", type=FILE, required=True, help="The key file of an admin.")
-@_DATA
 @json_option
 def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
     """Signs a recovery for a member. Read it first with `show`.
@@ -170,7 +146,11 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
     recovery = read_recovery(file)
     if signatures_missing(recovery) <= 0:
         raise LedgerError(Code.RECOVERY_SEALED)
-    _check_unused(recovery, data)
+    if data is not None:
+        from twinledger.maintenance.recovery import check_unused
+
+        with storage_errors():
+            check_unused(recovery, data)
     signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
     _print(signed, as_json)
@@ -182,21 +162,6 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
 def show(file: Path, as_json: bool) -> None:
     """Shows a recovery file in full, after checking its parts."""
     _print(read_recovery(file), as_json)
-
-
-@recover.command(example="twinledger consortium recover check recovery.json")
-@click.argument("file", type=FILE)
-@_DATA
-@json_option
-def check(file: Path, data: Path | None, as_json: bool) -> None:
-    """Checks that a recovery is complete, and exits 1 when it is not."""
-    recovery = read_recovery(file)
-    _check_unused(recovery, data)
-    check_complete(recovery)
-    if as_json:
-        print_json(recovery_json(recovery, 0))
-    else:
-        click.echo(f"Complete. Recovery {recovery.id.hex()} opens epoch {recovery.epoch}.")
 
 
 @recover.command(
@@ -282,14 +247,6 @@ def compare(file: Path, other: Path, as_json: bool) -> None:
         print_json({"signed_both": []})
     else:
         click.echo("No member signed both.")
-
-
-def _check_unused(recovery: RecoveryFile, data: Path | None) -> None:
-    if data is not None:
-        from twinledger.maintenance.recovery import check_unused
-
-        with storage_errors():
-            check_unused(recovery, data)
 
 
 def _print(recovery: RecoveryFile, as_json: bool) -> None:

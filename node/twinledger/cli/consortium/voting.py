@@ -139,7 +139,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
     """Replaces your member's node by the node of a join file.
 
     The old node's id and keys can never be used again. Make the join file with `consortium join
-    init --identity`, so that it names your member's existing admin.
+    init --key`, so that it names your member's existing admin.
     """
     file = read_join_file(join_file)
     (joining,) = file.member.nodes
@@ -177,7 +177,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
 def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
     """Gives your member a node again, after a recovery left it without one.
 
-    No vote is needed. Make the join file with `consortium join init --identity`, so that it names
+    No vote is needed. Make the join file with `consortium join init --key`, so that it names
     your member's existing admin.
     """
     raw = read_join_file(join_file).raw

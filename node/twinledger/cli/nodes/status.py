@@ -1,11 +1,10 @@
-"""`twinledger node status`: a node's status as text, JSON or metrics, or why it stopped."""
+"""`twinledger node status`: a node's status as text or JSON, or why it stopped."""
 
 import asyncio
 import json
-from collections.abc import Iterable
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import click
 
@@ -14,21 +13,12 @@ from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.client import NodeRole, NodeStatus
+from twinledger.client import NodeStatus
 from twinledger.client.connection.nodes import endpoints_named, endpoints_of
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.node_status import ask_status
-
-_METRICS: Final = {
-    "height": "The last height in the log.",
-    "applied_height": "The last executed height.",
-    "certified_height": "The height of the newest certificate.",
-    "pool_transactions": "Transactions that wait here.",
-    "disk_free_bytes": "Free space where the data lies.",
-    "evidence_count": "Witnesses that are convicted of signing two histories.",
-}
 
 
 @click.command(
@@ -36,7 +26,6 @@ _METRICS: Final = {
     example="""
 twinledger node status --config node/node.toml --key keys/admin.key
 twinledger node status --node utility-1 --profile profile.toml --json
-twinledger node status --config node/node.toml --key keys/admin.key --metrics
 """,
 )
 @click.option("--config", type=FILE, help="The node's settings file, node.toml.")
@@ -47,7 +36,6 @@ twinledger node status --config node/node.toml --key keys/admin.key --metrics
 @click.option(
     "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
 )
-@click.option("--metrics", is_flag=True, help="Print it in Prometheus's text format.")
 @json_option
 @click.pass_context
 def status(
@@ -58,7 +46,6 @@ def status(
     profile: Path | None,
     key: Path | None,
     seconds: float,
-    metrics: bool,
     as_json: bool,
 ) -> None:
     """Shows a node's status or, if it is down and --config is given, why it last stopped.
@@ -85,9 +72,7 @@ def status(
             raise
         _print_down(config, error, as_json)
         ctx.exit(1)
-    if metrics:
-        click.echo(metrics_text(reported), nl=False)
-    elif as_json:
+    if as_json:
         print_json({"running": True, **to_json(reported)})
     else:
         _print_status(reported)
@@ -179,41 +164,3 @@ def _clock_text(ahead_us: int | None) -> str:
 
 def _milliseconds(time_us: int | None) -> str:
     return "-" if time_us is None else f"{time_us / 1e3:.1f} ms"
-
-
-def metrics_text(status: NodeStatus) -> str:
-    """Returns a node's status as gauges in Prometheus's text format."""
-    lines = list[str]()
-
-    def gauge(name: str, description: str, values: Iterable[tuple[str, int]]) -> None:
-        lines.extend([f"# HELP twinledger_{name} {description}", f"# TYPE twinledger_{name} gauge"])
-        lines.extend(f"twinledger_{name}{{{labels}}} {value}" for labels, value in values)
-
-    own = f'node="{status.node_id}"'
-    for name, description in _METRICS.items():
-        value = getattr(status, name)
-        gauge(name, description, [] if value is None else [(own, value)])
-    gauge("leads", "Whether this node orders.", [(own, int(status.role is NodeRole.LEADER))])
-    gauge("shut_out", "Members that its operator shut out.", [(own, len(status.shut_out))])
-    gauge("warnings", "What the operator should know now.", [(own, len(status.warnings))])
-    gauge(
-        "certificate_days_left",
-        "Days for which a node's newest certificate still counts.",
-        [(f'node="{node}"', days) for node, days in status.certificate_days_left.items()],
-    )
-    gauge(
-        "clock_ahead_us",
-        "How far the clock of a node's machine is ahead of those of most nodes.",
-        [(own, status.clock_ahead_us), *_of_peers(status, "clock_ahead_us")],
-    )
-    gauge(
-        "round_trip_us",
-        "How long a message takes from this node to another and back.",
-        _of_peers(status, "round_trip_us"),
-    )
-    return "\n".join(lines) + "\n"
-
-
-def _of_peers(status: NodeStatus, name: str) -> list[tuple[str, int]]:
-    values = [(peer.node_id, getattr(peer, name)) for peer in status.peers]
-    return [(f'node="{node}"', value) for node, value in values if value is not None]

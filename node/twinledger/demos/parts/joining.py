@@ -17,7 +17,7 @@ async def join(stage: Stage, member: str, *, voter: str) -> None:
     )
     await stage.run("consortium", "propose", "admit", request)
     await stage.run("consortium", "vote", 1, "--approve", "--as", f"{voter}/admin")
-    await stage.run("consortium", "profile", "fresh.toml")
+    await stage.run("consortium", "profile", "--out", "fresh.toml")
     await stage.run(
         *("node", "init", "--id", node, "--genesis", layout.genesis),
         *("--dir", member, "--join", request),

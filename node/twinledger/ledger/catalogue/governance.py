@@ -80,7 +80,7 @@ GOVERNANCE: dict[Code, Entry] = {
         "The join file, in which a company introduces its node and admin, is damaged or was"
         " altered",
         f"Get the file again from the member. A new member makes it with {Step.MAKE_JOIN_FILE}; "
-        "one that is in the consortium already adds --identity and the key file of its admin.",
+        "one that is in the consortium already adds --key and the key file of its admin.",
         INVALID,
     ),
     Code.NODE_NOT_FOUND: Entry(
@@ -183,9 +183,8 @@ RECOVERY: dict[Code, Entry] = {
         STATE,
     ),
     Code.RECOVERY_SEALED: Entry(
-        "The recovery was signed, and nothing can be added to it any more",
-        f"If it is complete, apply the same file everywhere: {Step.APPLY_RECOVERY}. To add to an "
-        "incomplete one, draft it again.",
+        "The recovery has all its signatures, and takes no more",
+        f"Apply the same file everywhere: {Step.APPLY_RECOVERY}.",
         STATE,
     ),
     Code.RECOVERY_OTHER_HISTORY: Entry(

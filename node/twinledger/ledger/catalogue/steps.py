@@ -60,7 +60,7 @@ class Step(Enum):
     MAKE_JOIN_FILE = _JOIN_INIT
     CREATE_GENESIS = "genesis create GENESIS_FILE --name NAME"
     ADD_FOUNDER = "genesis add GENESIS_FILE JOIN_FILE"
-    SIGN_GENESIS = "genesis sign GENESIS_FILE --identity ADMIN_KEY"
+    SIGN_GENESIS = "genesis sign GENESIS_FILE --key ADMIN_KEY"
 
     SHOW_CONSORTIUM = "consortium show --profile PROFILE"
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
@@ -69,9 +69,9 @@ class Step(Enum):
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
     SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
 
-    MAKE_REPLACEMENT = f"{_JOIN_INIT} --identity ADMIN_KEY"
+    MAKE_REPLACEMENT = f"{_JOIN_INIT} --key ADMIN_KEY"
     REPLACE_NODE = "consortium replace-node OLD_NODE JOIN_FILE --profile PROFILE"
-    WRITE_PEERS = "consortium profile PEERS_FILE --profile PROFILE"
+    WRITE_PEERS = "consortium profile --out PEERS_FILE --profile PROFILE"
     INIT_FOUNDING_NODE = "node init --id NODE_ID --genesis GENESIS_FILE --dir FOLDER"
     INIT_JOINING_NODE = f"{INIT_FOUNDING_NODE} --join JOIN_FILE"
     RUN_NODE = "node run --config NODE_TOML"

@@ -41,13 +41,13 @@ def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:
     json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
     added = json_output(run, "genesis", "add", file, tmp_path / "maker" / "join.json")
     assert added["not_signed"] == ["maker", "utility"]
-    assert refused(run, "genesis", "check", file) == "GENESIS_NOT_SIGNED"
+    assert "Not yet signed by: maker, utility." in run("genesis", "show", file).stdout
     for member in ("utility", "maker"):
         key = tmp_path / member / f"{member}.admin.key"
-        signed = json_output(run, "genesis", "sign", file, "--identity", key)
+        signed = json_output(run, "genesis", "sign", file, "--key", key)
         assert signed["chain_id"] == added["chain_id"]
-        assert refused(run, "genesis", "sign", file, "--identity", key) == "GENESIS_SIGNED_TWICE"
-    checked = json_output(run, "genesis", "check", file)
+        assert refused(run, "genesis", "sign", file, "--key", key) == "GENESIS_SIGNED_TWICE"
+    checked = json_output(run, "genesis", "show", file)
     assert checked["signed_by"] == ["maker/admin", "utility/admin"]
     assert checked["limits"]["max_operations"] == 10
     assert checked["rules"]["proposal_lifetime_us"] == 90000000000
@@ -67,7 +67,7 @@ def test_a_profile_of_the_founders_names_the_key_to_sign_with(run: Run, tmp_path
     json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
     made = ("genesis", "profile", file, "--out", tmp_path / "profile.toml", "--key", key)
     assert refused(run, *made) == "GENESIS_NOT_SIGNED"
-    json_output(run, "genesis", "sign", file, "--identity", key)
+    json_output(run, "genesis", "sign", file, "--key", key)
     chain_id = json_output(run, *made)["chain_id"]
     profile = Profile.load(tmp_path / "profile.toml")
     assert (profile.chain_id.hex(), profile.key) == (chain_id, key)
@@ -168,7 +168,7 @@ def test_keys_are_sealed_on_demand_and_the_passphrase_never_comes_as_an_argument
 def test_a_join_file_of_a_second_node_names_the_existing_admin(run: Run, tmp_path: Path) -> None:
     join(run, tmp_path / "first", "utility", 1)
     key = tmp_path / "first" / "utility.admin.key"
-    addresses = ("--peer-address", "h:1", "--client-address", "h:2", "--identity", key)
+    addresses = ("--peer-address", "h:1", "--client-address", "h:2", "--key", key)
     second = ("consortium", "join", "init", tmp_path / "second", "--node", "utility-2", *addresses)
     json_output(run, *second, "--member", "utility")
     made = JoinFile.parse((tmp_path / "second" / "join.json").read_bytes()).member

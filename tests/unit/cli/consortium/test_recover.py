@@ -46,18 +46,12 @@ def test_show_prints_the_fork_and_the_missing_signers(files: Path, run: Run) -> 
 
 
 def test_a_signature_completes_it_and_then_it_takes_no_more(files: Path, run: Run) -> None:
-    sign = ("consortium", "recover", "sign", files / "two.json", "--json", "--identity")
-    assert error_of(run("consortium", "recover", "check", files / "two.json", "--json")) == (
-        "RECOVERY_QUORUM"
-    )
+    sign = ("consortium", "recover", "sign", files / "two.json", "--json", "--key")
+    profile = ("consortium", "recover", "profile", files / "two.json", "--out", files / "p.toml")
+    assert error_of(run(*profile, "--json")) == "RECOVERY_QUORUM"
     assert run(*sign, files / "regulator.key").exit_code == 0
-    assert run("consortium", "recover", "check", files / "two.json").exit_code == 0
+    assert run(*profile).exit_code == 0
     assert error_of(run(*sign, files / "utility.key")) == "RECOVERY_SEALED"
-
-
-def test_nothing_is_added_once_somebody_signed(files: Path, run: Run) -> None:
-    add = ("consortium", "recover", "add", files / "two.json", files / "other.json", "--json")
-    assert error_of(run(*add)) == "RECOVERY_SEALED"
 
 
 def test_a_member_that_signed_two_recoveries_is_named(files: Path, run: Run) -> None:
@@ -88,5 +82,5 @@ def test_the_profile_names_the_fresh_nodes(files: Path, run: Run) -> None:
 def test_an_altered_file_is_refused_by_every_verb(files: Path, run: Run) -> None:
     file = files / "complete.json"
     file.write_bytes(file.read_bytes().replace(b'"last": 8', b'"last": 7'))
-    for verb in ("show", "check"):
-        assert error_of(run("consortium", "recover", verb, file, "--json")) == "RECOVERY_INVALID"
+    for verb in (("show",), ("profile", "--out", files / "no.toml"), ("compare", file)):
+        assert error_of(run("consortium", "recover", *verb, file, "--json")) == "RECOVERY_INVALID"
