@@ -12,6 +12,7 @@ _ENDINGS: Final = (signal.SIGTERM, signal.SIGHUP)
 DEFAULT: Final = "speed"
 COMMANDS: Final = {
     DEFAULT: "speed.main",
+    "all": "everything",
     "overload": "speed.overload",
     "prepare": "speed.preparing",
     "report": "speed.reporting",

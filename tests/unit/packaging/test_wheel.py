@@ -73,12 +73,12 @@ def made_once(factory: pytest.TempPathFactory, name: str, make: Callable[[Path],
 
 
 def build_wheel(folder: Path) -> None:
-    """Builds as a machine without a C compiler does, which takes no time."""
-    build = (sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT)
+    """Builds the source archive and from it the wheel, as a machine without a C compiler does."""
+    build = (sys.executable, "-m", "build", "--no-isolation", "--outdir", folder, ROOT)
     run("env", "CC=no-such-compiler", *build)
 
 
-def install(wheel: Path, folder: Path, *, with_pip: bool = False) -> None:
+def install(wheel: Path | str, folder: Path, *, with_pip: bool = False) -> None:
     run(sys.executable, "-m", "venv", *([] if with_pip else ["--without-pip"]), folder)
     pip = (sys.executable, "-m", "pip", "--python", folder / "bin" / "python", "install", "--quiet")
     run(*pip, "--constraint", ROOT / "scripts" / "constraints.txt", "--no-compile", wheel)
@@ -126,11 +126,29 @@ def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
 
 @pytest.mark.full
 @pytest.mark.timeout(900)
-def test_an_ordinary_installation_from_the_sources_is_compiled(tmp_path: Path) -> None:
-    install(ROOT, tmp_path)
-    assert (
-        BareInstall(tmp_path / "bin").run("twinledger", "--version").stdout.endswith("compiled\n")
-    )
+def test_the_source_archive_installs_compiled_nodes_whose_proof_the_bare_wheel_verifies(
+    wheel: Path, bare: BareInstall, tmp_path: Path
+) -> None:
+    (archive,) = wheel.parent.glob("*.tar.gz")
+    install(f"{archive}[node]", tmp_path / "venv")
+    installed = BareInstall(tmp_path / "venv" / "bin")
+    devnet, proof = str(tmp_path / "D"), str(tmp_path / "pump.proof")
+
+    def twinledger(*arguments: str) -> str:
+        done = installed.run("twinledger", *arguments)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    assert twinledger("--version").endswith("compiled\n")
+    try:
+        twinledger("devnet", "up", "--nodes", "3", "--dir", devnet, "--detach")
+        twinledger("twin", "create", "pump-7", "flow=12.5", "--devnet", devnet)
+        twinledger("twin", "prove", "pump-7", "--out", proof, "--devnet", devnet)
+    finally:
+        twinledger("devnet", "down", "--dir", devnet)
+    chain_id = tomllib.loads(Path(devnet, "profile.toml").read_text())["chain_id"]
+    verified = bare.run("twinledger", "verify", proof, "--chain-id", chain_id)
+    assert (verified.returncode, "12.5" in verified.stdout) == (0, True), verified.stderr
 
 
 def test_help_needs_no_extra(bare: BareInstall) -> None:

@@ -98,8 +98,7 @@ def test_the_reference_verifier_proves_what_ours_proves(case: Case):
 def test_the_published_bundles_are_up_to_date():
     path = PAGE.with_name("bundles.json")
     assert path.read_text(encoding="ascii") == text(), (
-        "write them again: python -m tests.unit.proofs.bundles > docs/formats/bundles.json; but a"
-        " bundle that was verified once must be verified for ever"
+        "these bundles are released: a change of their format needs a new version"
     )
 
 

@@ -120,8 +120,8 @@ NODE: dict[Code, Entry] = {
     ),
     Code.FORMAT_UNKNOWN: Entry(
         "The data was written in a format this version does not know",
-        "Start the version that wrote it. Until release 1.0 a newer version may not read older "
-        "data; then found the ledger again, or make a new devnet in another folder.",
+        "Start the version that wrote it, or a newer one. Data from before release 1.0 cannot be "
+        "used: found the ledger again, or make a new devnet in another folder.",
         STATE,
     ),
     Code.CONFIG_INVALID: Entry(

@@ -5,7 +5,7 @@ between; the first two and the last keep their meaning for ever, so that an old 
 unknown format from a damaged file.
 
     twinledger data folder
-    format 3
+    format 5
     node NODE
     chain 64 hex digits
     sha256 64 hex digits
@@ -25,7 +25,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import damaged
 
 FORMAT: Final = 5
-"""Until release 1.0 it rises whenever execution or the stored records change."""
+"""A release that raises it must convert the folders of every release since 1.0 (format 5)."""
 _FIRST_LINE: Final = "twinledger data folder"
 
 

@@ -1,0 +1,88 @@
+"""Records the chains of a protocol version, once, when that version is released.
+
+    python -m tests.unit.execution.recording docs/formats/chains-VERSION.json.xz
+
+The ledger and the second implementation must agree on every header that is recorded.
+"""
+
+import json
+import lzma
+import sys
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any
+
+from tests.unit.execution.chain import Chain, signer
+from tests.unit.execution.hostile import founded
+from tests.unit.execution.rule_traffic import RuleTraffic
+from tests.unit.execution.test_second_implementation import (
+    NARROW,
+    Both,
+    append,
+    run_a_busy_day,
+    run_content,
+    run_decisions,
+    run_everything,
+    run_migrations,
+    run_models,
+    run_twins,
+)
+from tests.unit.execution.twin_traffic import LIMITS, populated
+from twinledger.consensus import EntryKind
+from twinledger.execution.results import Execution
+from twinledger.v1.governance_pb2 import Withdraw
+from twinledger.v1.operation_pb2 import Operation
+
+
+class Recorded(Both):
+    """A chain that remembers its log entries and their headers."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.entries: list[dict[str, object]] = []
+
+    def execute(
+        self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
+    ) -> Execution:
+        execution = super().execute(payload, term, kind)
+        header = execution.header.encode().hex()
+        entry = {"term": term, "kind": kind.value, "payload": payload.hex(), "header": header}
+        self.entries.append(entry)
+        return execution
+
+
+def run_rules(chain: Chain, seed: int) -> None:
+    for payload in RuleTraffic(seed).blocks(chain, 12):
+        append(chain, payload)
+
+
+def run_a_withdrawal(chain: Chain, seed: int) -> None:
+    withdrawal = Operation(withdraw=Withdraw(proposal=seed + 1))
+    assert chain.submit(withdrawal, by=[signer("a/admin")]).committed
+
+
+def chains() -> Iterator[dict[str, object]]:
+    plans: dict[str, tuple[Callable[[], Chain], Callable[[Chain, int], object], int]] = {
+        "twins": (lambda: populated(Recorded(LIMITS)), run_twins, 2),
+        "small blocks": (lambda: populated(Recorded(NARROW)), run_twins, 1),
+        "models": (lambda: populated(Recorded()), run_models, 2),
+        "migrations": (lambda: populated(Recorded(LIMITS)), run_migrations, 1),
+        "content": (lambda: populated(Recorded(LIMITS)), run_content, 2),
+        "rules": (Recorded, run_rules, 2),
+        "hostile": (partial(founded, Recorded), run_everything, 3),
+        "decisions": (partial(founded, Recorded), run_decisions, 2),
+        "a withdrawal": (partial(founded, Recorded), run_a_withdrawal, 1),
+        "a busy day": (partial(founded, Recorded), run_a_busy_day, 1),
+    }
+    for name, (begin, run, seeds) in plans.items():
+        for seed in range(seeds):
+            chain = begin()
+            assert isinstance(chain, Recorded)
+            run(chain, seed)
+            genesis = chain.genesis.raw.decode()
+            yield {"name": f"{name} {seed}", "genesis": genesis, "entries": chain.entries}
+
+
+if __name__ == "__main__":
+    with lzma.open(sys.argv[1], "xt") as file:
+        json.dump(list(chains()), file, indent=1)
