@@ -207,6 +207,13 @@ def add_signing_key(
     return key
 
 
+def unrecorded_key_file(folder: Path, name: str, recorded: bytes) -> Path | None:
+    """Returns the newest WITNESS or LOG file if it was made after that of the recorded key."""
+    if recorded not in public_keys(folder, name)[:-1]:
+        return None
+    return _newest_replacement(folder, name)
+
+
 def forget_signing_keys(folder: Path, name: str, keep: Iterable[bytes]) -> None:
     """Deletes all witness or log key files except those with a public key in `keep`."""
     retained = set(keep)

@@ -10,7 +10,7 @@ from typing import Any, Final, Protocol, TypeVar
 from twinledger.client import Ledger, Node, Operation, Profile, TransactionReceipt
 from twinledger.client.operations import update_node
 from twinledger.credentials.diagnosis import probe
-from twinledger.credentials.key_files import AskPassphrase, read_key, read_public
+from twinledger.credentials.key_files import AskPassphrase, read_key, read_public, read_signing_key
 from twinledger.credentials.node_keys import (
     LOG,
     WITNESS,
@@ -21,8 +21,10 @@ from twinledger.credentials.node_keys import (
     public_keys,
     public_transports,
     transport_files,
+    unrecorded_key_file,
 )
 from twinledger.files import paths
+from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose
 from twinledger.ledger.key_proof import prove_key
@@ -35,6 +37,9 @@ from twinledger.storage.heads.mark import NextSigner
 
 _IN_USE_SECONDS: Final = 60.0
 _SILENT_SECONDS: Final = 10.0
+
+_PENDING_SECONDS: Final = 900.0
+"""Three lifetimes of a transaction."""
 
 _PRESENTED_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1
@@ -260,7 +265,12 @@ def rotate_signing(
     passphrase = _current_passphrase(folder, ask)
     held = {name: public_keys(folder, name) for name in names}
     allowed = next_signer.allowed()  # by an earlier attempt, which may still count
-    new_keys = {name: add_signing_key(folder, name, owner(settings), passphrase) for name in names}
+    previous = {WITNESS: record.witness_key, LOG: record.log_key}
+    new_keys = {
+        name: _pending_key(folder, name, previous[name], allowed, passphrase)
+        or add_signing_key(folder, name, owner(settings), passphrase)
+        for name in names
+    }
     if WITNESS in new_keys:
         next_signer.allow(new_keys[WITNESS].public_key)
 
@@ -278,7 +288,6 @@ def rotate_signing(
         delete=delete,
         advice=_kept(folder),
     ).height
-    previous = {WITNESS: record.witness_key, LOG: record.log_key}
     in_use = _await_in_use(settings, next_signer) if WITNESS in new_keys else None
     keys = {name: key.public_key for name, key in new_keys.items()}
     for name, key in keys.items():
@@ -286,6 +295,27 @@ def rotate_signing(
         needed = [key] if in_use and name == WITNESS else [previous[name], key]
         forget_signing_keys(folder, name, needed)
     return SigningRotation(keys, height, in_use)
+
+
+def _pending_key(
+    folder: Path, name: str, recorded: bytes, allowed: bytes | None, passphrase: bytes | None
+) -> SigningKey | None:
+    """Returns the key of a recent attempt whose transaction may still be executed, or None.
+
+    A repeated rotation submits that key again, so it does not matter which transaction wins. With
+    another key, the earlier transaction could later record one that has been deleted.
+    """
+    file = unrecorded_key_file(folder, name, recorded)
+    # An older key is not used: it may have leaked together with the recorded one.
+    if file is None or time.time() - file.stat().st_mtime > _PENDING_SECONDS:
+        return None
+    purpose = Purpose.WITNESS if name == WITNESS else Purpose.LOG
+    _, key = read_signing_key(file, purpose, lambda _: passphrase)
+    if name == WITNESS and key.public_key != allowed:
+        return None  # it may have signed in another data folder
+    with errors_naming(file):
+        file.touch()
+    return key
 
 
 async def _submit_signing_keys(

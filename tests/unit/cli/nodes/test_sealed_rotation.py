@@ -1,5 +1,6 @@
 """Sealed keys are rotated: an admin's with one passphrase, its node's with another."""
 
+import os
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -10,7 +11,7 @@ from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public
-from twinledger.credentials.node_keys import NodeKeys, transport_files
+from twinledger.credentials.node_keys import LOG, WITNESS, NodeKeys, public_keys, transport_files
 from twinledger.ledger.key_file import Purpose, SealCost, StoredKey
 from twinledger.maintenance import key_rotation as signing
 from twinledger.v1 import operation_pb2, transaction_pb2
@@ -147,6 +148,34 @@ def test_new_keys_of_a_node_survive_a_refusal_and_a_later_attempt_that_is_reject
     node.ledger.outcomes.append("ACCESS_DENIED")
     assert "ACCESS_DENIED" in talk(*rotate, text=f"{ADMIN}\n{NODE}\n").stderr
     assert files() == kept
+
+
+@pytest.fixture
+def recorded(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node's record names the keys in its folder."""
+    witness, log = (public_keys(config.with_name("keys"), name)[0] for name in (WITNESS, LOG))
+    record = SimpleNamespace(witness_key=witness, log_key=log)
+    monkeypatch.setattr(signing, "_record_of", lambda *_: record)
+
+
+@pytest.mark.usefixtures("admin", "terminal", "recorded")
+@pytest.mark.parametrize(
+    ("which", "age_seconds", "added"),
+    [("--witness", 0, 0), ("--log", 0, 0), ("--log", 3600, 1)],
+)
+def test_a_repeated_rotation_submits_the_same_key_while_the_first_attempt_may_count(
+    talk: Run, node: FakeNode, config: Path, which: str, age_seconds: int, added: int
+) -> None:
+    def attempt() -> list[Path]:
+        node.steps.append(Refusal("BAD_SIGNATURE"))
+        rotate = ("node", "rotate-key", "--config", config, which, "--unverified")
+        assert "the new key stays" in talk(*rotate, text=f"{ADMIN}\n{NODE}\n").stderr
+        return list(config.parent.glob("keys/*"))
+
+    kept = attempt()
+    for file in kept:
+        os.utime(file, (0, file.stat().st_mtime - age_seconds))
+    assert len(attempt()) == len(kept) + added
 
 
 @pytest.mark.usefixtures("admin")
