@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.storing import is_removed
 from twinledger.ledger.errors import Code, LedgerError
@@ -75,8 +76,8 @@ class ShuttingOut:
         """The members that are shut out now, sorted by name."""
         return sorted(set(self.records.shut_out.values()))
 
-    async def shut_out(self, member: str) -> None:
-        """Shuts out a member's nodes from now on.
+    async def shut_out(self, member: str) -> list[str]:
+        """Shuts out a member's nodes from now on; returns the warnings that hold then.
 
         Raises:
             LedgerError: MEMBER_NOT_FOUND; BAD_REQUEST for the member that runs this node.
@@ -86,10 +87,13 @@ class ShuttingOut:
         if member not in (known := self._known()):
             raise LedgerError(Code.MEMBER_NOT_FOUND, f"{member[:64]}; there are {', '.join(known)}")
         await self._change(member, undo=False)
+        return self.warnings()
 
-    async def undo(self, member: str) -> None:
-        """Lets a member's nodes in again."""
+    async def undo(self, member: str) -> list[str]:
+        """Lets a member's nodes in again; returns the warnings that hold once they have dialled."""
+        returning = [node for node, owner in self.records.shut_out.items() if owner == member]
         await self._change(member, undo=True)
+        return self.warnings(*returning)
 
     def look(self) -> None:
         """Applies the file; keeps the last state while it is unreadable. Called regularly."""
@@ -98,10 +102,10 @@ class ShuttingOut:
         except StorageFailure as failure:
             logger.warning("cannot read the shut-out list", extra={"reason": failure.sentence})
 
-    def warnings(self) -> list[str]:
-        """Returns warnings for the operator, a sentence each."""
+    def warnings(self, *returning: NodeId) -> list[str]:
+        """Returns warnings for the operator, a sentence each; `returning` count as connected."""
         warnings = list[str]()
-        lacking = lacking_majority(self.replica, self.records.own_id)
+        lacking = lacking_majority(self.replica, self.records.own_id, *returning)
         if self.members and lacking:
             members = ", ".join(self.members)
             warnings.append(f"Without {members} this node cannot order transactions: {lacking}.")

@@ -111,14 +111,10 @@ class OperatorService:
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def shut_out(self, request: pb.ShutOutRequest) -> pb.ShutOutResponse:
         """Shuts a member out, or undoes that."""
-        if request.undo:
-            await self.monitors.shutting_out.undo(request.member)
-        else:
-            await self.monitors.shutting_out.shut_out(request.member)
-        return pb.ShutOutResponse(
-            members=self.monitors.shutting_out.members,
-            warnings=self.monitors.shutting_out.warnings(),
-        )
+        shutting_out = self.monitors.shutting_out
+        change = shutting_out.undo if request.undo else shutting_out.shut_out
+        warnings = await change(request.member)
+        return pb.ShutOutResponse(members=shutting_out.members, warnings=warnings)
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     def backup(self, request: pb.BackupRequest) -> AsyncIterator[pb.BackupResponse]:

@@ -68,6 +68,18 @@ async def test_a_shut_out_that_leaves_too_few_to_order_gives_a_warning(tmp_path:
 
 
 @looped
+async def test_a_member_that_is_let_in_again_counts_before_its_node_has_dialled(
+    tmp_path: Path,
+) -> None:
+    shutting_out = running(tmp_path)
+    third = member(MemberName("third"), NodeId("third-1"))
+    shutting_out.records.executed(1, [*CONSORTIUM.peers, (third.name, third.nodes[0])])
+    change(tmp_path, third.name)
+    assert "cannot order" in (await shutting_out.shut_out(THEIRS))[0]
+    assert not any("cannot order" in warning for warning in await shutting_out.undo(THEIRS))
+
+
+@looped
 async def test_a_node_shuts_out_neither_itself_nor_an_unknown_member(tmp_path: Path) -> None:
     shutting_out = running(tmp_path)
     with refused(Code.BAD_REQUEST, "mine runs this node"):
