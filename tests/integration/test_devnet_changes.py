@@ -57,6 +57,8 @@ def make_node(node_id: str, *options: object) -> None:
     answer("consortium", "join", "init", node_id, *about, *options)
     files = ("--genesis", "D/genesis.json", "--join", f"{node_id}/join.json")
     answer("node", "init", "--id", node_id, "--dir", node_id, *files)
+    # The folder can be moved: its settings name no path outside it.
+    assert str(Path.cwd()) not in Path(node_id, "node.toml").read_text()
 
 
 def by_hand(folder: str) -> "subprocess.Popen[bytes]":

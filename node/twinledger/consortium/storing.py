@@ -106,6 +106,11 @@ def is_removed(state: StateView, name: MemberName) -> bool:
     return state.get(DEAD_MEMBERS + name.encode()) is not None
 
 
+def is_dead_node(state: StateView, node_id: NodeId) -> bool:
+    """Returns whether a node of this id was on the ledger once, and is no more."""
+    return state.get(_dead_node(node_id)) is not None
+
+
 def removed_members(keys: Iterable[bytes]) -> Iterator[MemberName]:
     """Returns the removed members whose ``dead-member`` keys are among these state keys."""
     start = len(DEAD_MEMBERS)
@@ -118,7 +123,7 @@ def check_new_node(state: StateView, node: Node) -> None:
     Raises:
         LedgerError: NODE_ID_USED, KEY_USED.
     """
-    if state.get(_dead_node(node.node_id)) is not None:
+    if is_dead_node(state, node.node_id):
         raise LedgerError(Code.NODE_ID_USED, node.node_id)
     check_keys_unused(state, _keys(node))
 

@@ -45,7 +45,8 @@ def make_node_folder(
 ) -> Path:
     """Writes node.toml, genesis.json and an empty data folder; returns the path of node.toml.
 
-    `join` is the join file of a node that the genesis file does not name.
+    `join` is the join file of a node that the genesis file does not name. It is copied too, so that
+    the folder can be moved.
 
     Raises:
         LedgerError: CONFIG_INVALID if the folder already holds a node or has no keys; NO_SUCH_NODE,
@@ -61,11 +62,12 @@ def make_node_folder(
     parsed.require_signed()
     record = _record(_joining_nodes(join), node_id) if join else _founding_record(parsed, node_id)
     check_public_keys(folder / "keys", record)
-    line = f"join = {json.dumps(str(join.resolve()))}\n" if join else ""
-    text = config_text(record, listen, line)
+    text = config_text(record, listen, 'join = "join.json"\n' if join else "")
     with errors_naming(folder):
         folder.mkdir(parents=True, exist_ok=True)
         durable.replace(folder / "genesis.json", raw)
+        if join:
+            durable.replace(folder / "join.json", read_file(join, Code.JOIN_INVALID))
         DataFolder.create(folder / "data", raw, NodeId(node_id))
         durable.create(config, text.encode())
     return config

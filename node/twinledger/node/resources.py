@@ -11,6 +11,7 @@ from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.consortium.storing import is_dead_node
 from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_of_environment
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
@@ -20,6 +21,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
+from twinledger.ledger.state import StateView
 from twinledger.node.calls.readers import check_read
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import HeldTransports
@@ -71,7 +73,7 @@ class Resources:
 
         Raises:
             LedgerError: CONFIG_INVALID, GENESIS_MISMATCH, GENESIS_INVALID, DATA_DAMAGED;
-                KEY_MISMATCH, KEY_EXPOSED, KEY_LOCKED; WRONG_CHAIN for the profile.
+                KEY_MISMATCH, KEY_EXPOSED, KEY_LOCKED, NODE_REMOVED; WRONG_CHAIN for the profile.
             StorageFailure: the disk refused.
         """
         genesis = _read_genesis(folder, configuration)
@@ -91,7 +93,9 @@ class Resources:
             consortium = _consortium(stores)
             recovery = _pending_recovery(configuration, consortium, folder.chain_id)
             nodes = opened_nodes(recovery) if recovery else consortium.peers
-            member, record = _record_of(nodes, folder, configuration)
+            member, record = _record_of(
+                nodes, folder.node_id, configuration.node.join, stores.chain
+            )
             keys = NodeKeys.load(configuration.keys.folder, record, ask_once)
             if stores.head_mark is not None:
                 folder.next_signer.take_over(stores.head_mark, keys.witness.public_key)
@@ -209,16 +213,17 @@ def opened_nodes(recovery: RecoveryFile) -> Nodes:
 
 
 def _record_of(
-    nodes: Nodes, folder: DataFolder, configuration: Configuration
+    nodes: Nodes, node_id: NodeId, join: Path | None, state: StateView
 ) -> tuple[MemberName, Node]:
     """Returns this node's record from the ledger or, while that has none, from the join file."""
-    joining = configuration.node.join
-    for member, record in (*nodes, *(_joining(joining) if joining else ())):
-        if record.node_id == folder.node_id:
+    if all(record.node_id != node_id for _, record in nodes):
+        if is_dead_node(state, node_id):
+            raise LedgerError(Code.NODE_REMOVED, node_id)
+        nodes = _joining(join) if join else ()
+    for member, record in nodes:
+        if record.node_id == node_id:
             return member, record
-    detail = f"the ledger has no node {folder.node_id}"
-    if joining is None:
-        detail += ", or not any more; one that comes new names its join file in node.toml"
+    detail = f"the ledger has no node {node_id}; a new node names its own join file in node.toml"
     raise LedgerError(Code.CONFIG_INVALID, detail)
 
 

@@ -14,7 +14,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.assembly import Parts
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import KeysLeft
@@ -203,6 +203,10 @@ class RunningNode:
         previous = self.resources.records.own
         self.resources.records.executed(height, nodes)
         self._keys_left.executed(height, previous, self.resources.records.own)
+        if previous is not None and self.resources.records.own is None:
+            # It goes on running, so that its clients still get the answers that they await.
+            removed = LedgerError(Code.NODE_REMOVED, previous.node_id)
+            logger.warning(removed.summary, extra={"next_step": removed.next_step})
         await self.parts.executed(execution)
         self.ports.executed(execution.writes)
 

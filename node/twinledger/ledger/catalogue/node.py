@@ -18,7 +18,8 @@ from twinledger.ledger.catalogue.steps import Step
 NODE: dict[Code, Entry] = {
     Code.PEER_UNKNOWN: Entry(
         "The node that called is not one of this consortium's",
-        "Check that node's id, and that it was set up with this ledger's files.",
+        "If it was replaced or its member removed, stop it for good. If it is new, check that its"
+        " admission has passed, and that it was set up with this ledger's files.",
         DENIED,
     ),
     Code.PEER_MISMATCH: Entry(
@@ -74,6 +75,12 @@ NODE: dict[Code, Entry] = {
         " must not be used again: its member replaces the node, with new keys"
         " (docs/operations/replace.md).",
         LOST,
+    ),
+    Code.NODE_REMOVED: Entry(
+        "The node is no longer on the ledger: it was replaced, or its member was removed",
+        "Stop it for good; it can never take part again. Move or destroy the private values and"
+        " files that it holds (docs/operations/content.md).",
+        STATE,
     ),
     Code.DATA_IN_USE: Entry(
         "Another process uses the node's data",
