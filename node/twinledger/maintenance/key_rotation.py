@@ -310,7 +310,7 @@ def _pending_key(
     if file is None or time.time() - file.stat().st_mtime > _PENDING_SECONDS:
         return None
     purpose = Purpose.WITNESS if name == WITNESS else Purpose.LOG
-    _, key = read_signing_key(file, purpose, lambda _: passphrase)
+    _, key = read_signing_key(file, purpose, lambda _: passphrase or b"")
     if name == WITNESS and key.public_key != allowed:
         return None  # it may have signed in another data folder
     with errors_naming(file):
