@@ -1,11 +1,13 @@
 """The worked cases of docs/formats are those of the code."""
 
 import json
+import re
 from pathlib import Path
 
 from tests.unit.execution.vectors import vectors
 
-FILE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "vectors.json"
+ROOT = Path(__file__).resolve().parents[3]
+FILE = ROOT / "docs" / "formats" / "vectors.json"
 
 
 def test_the_vectors_are_up_to_date():
@@ -13,3 +15,11 @@ def test_the_vectors_are_up_to_date():
     assert text == json.dumps(vectors(), indent=1, ensure_ascii=True) + "\n", (
         "these vectors are released: a change of what is hashed or signed needs a new version"
     )
+
+
+def test_the_page_lists_every_prefix_of_the_code():
+    sources = [path for top in ("consensus", "node") for path in (ROOT / top).rglob("*.py")]
+    code = "".join(path.read_text(encoding="utf-8") for path in sources)
+    page = FILE.with_name("README.md").read_text(encoding="utf-8")
+    listed = re.findall(r"(?m)^\| `twinledger/v1/([a-z-]+)\\0` \|", page)
+    assert sorted(listed) == sorted(re.findall(r'b"twinledger/v1/([a-z-]+)\\(?:0|x00)"', code))

@@ -6,16 +6,28 @@ python -m tests.unit.proofs.bundles > docs/formats/bundles.json
 import base64
 import json
 import sys
+from dataclasses import replace
 from typing import Any
 
-from tests.unit.proofs.cases import cases, recovered_world, world
+from tests.unit.execution.chain import UTILITY
+from tests.unit.execution.ruling import MODEL, adopted, definition
+from tests.unit.ledger.wire import create, set_, update
+from tests.unit.proofs.cases import PUMP, cases, everything, recovered_world, world
+from tests.unit.proofs.world import World
+from twinledger.client.operations import put_content
 from twinledger.consensus import Configuration
 from twinledger.consortium.configuration import CONFIGURATION_KEY
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.opening import configuration_of
-from twinledger.ledger.canonical import decode
+from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.content.header import Header, commitment
+from twinledger.ledger.names import TwinId
+from twinledger.proofs.building.histories import history_claim
+from twinledger.proofs.building.reads import block_claim, updates_claim
 from twinledger.proofs.bundle import Bundle, RecoveryProof
+from twinledger.proofs.claims import Claim
+from twinledger.proofs.traces import encode_trace
 
 
 def bundles() -> dict[str, Any]:
@@ -34,6 +46,48 @@ def bundles() -> dict[str, Any]:
             for case in cases()
             if not case.trusted or case.name == "twin from a head"
         ],
+        "second_chain": second_chain(),
+    }
+
+
+def second_chain() -> dict[str, Any]:
+    """A chain in which a rule fires and content is put, and the files that show these."""
+    ledger = World("rules and content")
+    chain_id, price = ledger.genesis.chain_id, encode(4200)
+    value = Header.describe([price], salt=bytes(32)).encode()
+    file = Header.describe([b"Open the valve."], salt=bytes(range(32))).encode()
+    puts = [
+        put_content(
+            PUMP, path, commitment(chain_id, PUMP, path, UTILITY.identity, raw), ["member:utility"]
+        )
+        for path, raw in (("reported/price", value), ("file/manual.txt", file))
+    ]
+    rule = definition('when reported.flow < 1 then create "Order" related by concerns raise dry')
+    ledger.append(ledger.sign(*adopted(rule), create(PUMP, model=MODEL), *puts))
+    ledger.append(ledger.sign(update(PUMP, set_("flow", 0.5))))
+    (order,) = [key[5:].decode() for key in ledger.states[-1] if key.startswith(b"twin/rule-")]
+    builder = ledger.builder()
+
+    def opened(key: bytes, *opening: bytes) -> Claim:
+        return replace(builder.property_claim(PUMP, key), opening=opening)
+
+    claims: dict[str, Claim] = {
+        "block with effects": block_claim(builder, 2),
+        "history with effects": history_claim(builder, PUMP, None, everything, lambda *_: True),
+        "transactions with effects": updates_claim(
+            builder, PUMP, 0, 100, everything, lambda *_: True
+        ),
+        "opened value": opened(b"content/reported/price", value, price),
+        "opened file": opened(b"content/file/manual.txt", file),
+    }
+    trace = encode_trace([builder.bundle(builder.twin_claim(TwinId(id_))) for id_ in (order, PUMP)])
+    return {
+        "chain_id": chain_id.hex(),
+        "bundles": [
+            {"name": name, "file": base64.b64encode(builder.bundle(claim)).decode()}
+            for name, claim in claims.items()
+        ],
+        "trace": base64.b64encode(trace).decode(),
     }
 
 

@@ -1,7 +1,9 @@
 """No corrupted bundle verifies, each is refused by name, and the reference verifier agrees."""
 
 import importlib.util
+import json
 import random
+from base64 import b64decode
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
@@ -31,6 +33,7 @@ from twinledger.proofs.claims import (
     StateClaim,
     TransactionsClaim,
 )
+from twinledger.proofs.traces import verify_trace
 from twinledger.proofs.verify import verify
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -100,6 +103,17 @@ def test_the_published_bundles_are_up_to_date():
     assert path.read_text(encoding="ascii") == text(), (
         "these bundles are released: a change of their format needs a new version"
     )
+
+
+def test_both_verifiers_prove_the_published_effects_openings_and_trace():
+    published = json.loads(PAGE.with_name("bundles.json").read_bytes())["second_chain"]
+    chain_id, trace = bytes.fromhex(published["chain_id"]), b64decode(published["trace"])
+    for each in published["bundles"]:
+        raw = b64decode(each["file"])
+        assert verdict(raw, chain_id, None) == reference_verdict(raw, chain_id, None) == "PROVEN"
+        assert (b"opening" if "opened" in each["name"] else b"raise_event") in raw, each["name"]
+    twins = [twin["id"] for twin in verify_trace(trace, chain_id).claim.facts["twins"]]
+    assert list(REFERENCE.verify_trace(trace, chain_id)) == twins
 
 
 def is_another_truth(case: Case, raw: bytes) -> bool:
