@@ -20,7 +20,8 @@ SEED_LINE = "simulated seed"
 ROOT = Path(__file__).resolve().parent.parent
 
 settings.register_profile("quick", deadline=None, max_examples=40)
-settings.register_profile("full", deadline=None, max_examples=500)
+settings.register_profile("full", deadline=None, max_examples=100)
+settings.register_profile("soak", deadline=None, max_examples=500)
 
 
 def nothing_may_skip() -> bool:
@@ -40,10 +41,11 @@ def require_compiled(form: str) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--full", action="store_true", help="run the long tests too")
+    parser.addoption("--soak", action="store_true", help="--full, at the sizes that take hours")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "full: takes long; runs only with --full")
+    config.addinivalue_line("markers", "full: takes long; runs only with --full or --soak")
     config.addinivalue_line(
         "markers",
         "interpreted: counts calls in a compiled module or patches one; where the cores are "
@@ -53,6 +55,9 @@ def pytest_configure(config: pytest.Config) -> None:
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     settings.load_profile("full" if config.getoption("--full") else "quick")
+    if config.getoption("--soak"):
+        config.option.full = True
+        settings.load_profile("soak")
     # A process that a shell starts in the background ignores interrupts, and so would every program
     # that a test starts and interrupts.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

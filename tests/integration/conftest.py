@@ -1,4 +1,4 @@
-"""Tests with real nodes run two at a time: each worker has its own ports, and forks its nodes."""
+"""Tests with real nodes run side by side: each worker has its own ports, and forks its nodes."""
 
 import os
 from collections.abc import Iterator
@@ -13,14 +13,25 @@ from twinledger.devnet.creation import PORTS_VARIABLE
 PORTS = range(10_000, 32_000)
 LASTING = frozenset({"plant", "rig", "served"})
 """The fixtures whose nodes run until the session ends."""
+LONGEST = ("test_pages.py", "test_pythons.py", "test_walks.py", "test_hostile_member.py")
+"""The files that take longest with --full. Their tests share no nodes."""
+
+
+def pytest_itemcollected(item: pytest.Function) -> None:
+    """Names the tests that one worker should run, because they share nodes; for long runs."""
+    variant = item.callspec.params if hasattr(item, "callspec") else {}
+    if lasting := LASTING.intersection(variant):  # each change of database starts a new mirror
+        item.add_marker(pytest.mark.xdist_group(f"{min(lasting)}.{variant[min(lasting)]}"))
+    elif item.path.name not in LONGEST:
+        item.add_marker(pytest.mark.xdist_group(f"{item.path.parent.name}.{item.path.stem}"))
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Moves the files that use lasting nodes to the end: an idle node takes 4% of a core."""
+    """Begins with the longest files, and ends with lasting nodes: each takes 4% of a core."""
     users = {item.path for item in items if LASTING.intersection(item.fixturenames)}
     late = {path for path in users if path.is_relative_to(Path(__file__).parent)}
-    items.sort(key=lambda item: item.path in late)
+    items.sort(key=lambda item: (item.path in late, item.path.name not in LONGEST))
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -38,8 +49,8 @@ def own_ports() -> Iterator[None]:
 
 @pytest.fixture(scope="session", autouse=True)
 def forked_nodes(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Spares the nodes of this process's devnets their imports, except in the full suite."""
+    """Spares the nodes of this process's devnets their imports, except with --soak."""
     with closing(Forker()) as forker, pytest.MonkeyPatch.context() as patch:
-        if not request.config.getoption("--full"):
+        if not request.config.getoption("--soak"):
             patch.setattr("twinledger.devnet.process.start_detached", forker.start_detached)
         yield

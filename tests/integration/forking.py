@@ -1,8 +1,8 @@
-"""Starts the nodes of the short suite as forks of one process that has imported the program.
+"""Starts the nodes of tests as forks of one process that has imported the program.
 
 Importing is most of what a node costs in a short test, and the suite starts hundreds of them. A
 fork runs the same `main` with the same arguments, as a process and a session of its own. Nodes that
-a test or a real command starts by other means begin in a new interpreter, as all do with --full.
+a test or a real command starts by other means begin in a new interpreter, as all do with --soak.
 """
 
 import ctypes

@@ -15,6 +15,7 @@ from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd
+from tests.lengths import endurance
 from twinledger.devnet.control import running_devnets, take_down
 
 BRIEFLY = ("--seconds=0.5", "--warm-up=0.1")
@@ -82,8 +83,10 @@ def test_an_overload_is_followed_to_its_end(tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.timeout(1200)  # the first run builds CometBFT
+@pytest.mark.timeout(1200)  # the first run with --soak builds CometBFT
 def test_the_other_systems_are_measured_where_they_can_be_had(tmp_path):
-    results = results_of(tmp_path, "--only=etcd,etcd-lean,cometbft", "--in-flight=8", *BRIEFLY)
-    expected = ["etcd", "etcd-lean"] * etcd.installed() + ["cometbft"] * cometbft.provide()
+    systems = endurance(full="etcd,etcd-lean", soak="etcd,etcd-lean,cometbft")
+    results = results_of(tmp_path, f"--only={systems}", "--in-flight=8", *BRIEFLY)
+    expected = ["etcd", "etcd-lean"] * etcd.installed()
+    expected += ["cometbft"] * ("cometbft" in systems and cometbft.provide())
     assert list(results.runs) == expected

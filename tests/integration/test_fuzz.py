@@ -23,6 +23,7 @@ from grpc_status import rpc_status
 from tests.integration.nonsense import Nonsense
 from tests.integration.single_node import SingleNode, code_of
 from tests.integration.test_strangers import METHODS
+from tests.lengths import endurance
 from tests.unit.ledger.wire import create, set_
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
@@ -35,7 +36,7 @@ from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 
 PEER_METHODS: Final = list(peer_service_pb2.DESCRIPTOR.services_by_name["PeerService"].methods)
 ROUNDS: Final = 16
-ROUNDS_FULL: Final = 400
+ROUNDS_FULL: Final = endurance(full=64, soak=400)
 PATIENCE_S: Final = 0.4
 """Some random requests ask for heights that never come, and wait as long as the caller does."""
 QUIET_S: Final = 60.0

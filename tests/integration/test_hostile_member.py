@@ -27,6 +27,7 @@ from tests.integration.accounts import (
 )
 from tests.integration.commands import command, vote_out
 from tests.integration.evil_peer import ATTACKS, Attack, EvilPeer
+from tests.lengths import endurance
 from tests.memory import peak_memory
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
@@ -61,9 +62,11 @@ def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
 
 @pytest.mark.full
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("attack", ATTACKS, ids=lambda attack: attack.__name__)
+@pytest.mark.parametrize(
+    "attack", endurance(full=FLOODS, soak=ATTACKS), ids=lambda attack: attack.__name__
+)
 def test_writes_go_on_while_one_member_keeps_attacking(tmp_path: Path, attack: Attack) -> None:
-    play(tmp_path, [attack] * 3, scale=10)
+    play(tmp_path, [attack] * endurance(full=1, soak=3), scale=endurance(full=2, soak=10))
 
 
 def test_a_leader_that_orders_nothing_is_named_abandoned_shut_out_and_removed(

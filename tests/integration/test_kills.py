@@ -16,6 +16,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
+from tests.lengths import endurance
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -28,8 +29,8 @@ def test_two_kills_under_load_lose_and_double_nothing(tmp_path):
 
 @pytest.mark.full
 @pytest.mark.timeout(900)
-def test_twenty_kills_under_load_lose_and_double_nothing(tmp_path):
-    kill_under_load(tmp_path, kills=20, calls=64, think_s=0)
+def test_many_kills_under_full_load_lose_and_double_nothing(tmp_path):
+    kill_under_load(tmp_path, kills=endurance(full=6, soak=20), calls=64, think_s=0)
 
 
 def kill_under_load(folder: Path, kills: int, calls: int, think_s: float) -> None:

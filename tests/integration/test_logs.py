@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
+from tests.lengths import endurance
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 
-ROUNDS = 4
+ROUNDS = endurance(full=2, soak=4)
 
 NOISY = """
 import asyncio, logging, threading, warnings

@@ -18,6 +18,7 @@ from google.protobuf.message import Message
 from tests.integration.lying_node import Lie, LyingNode, altered, honest, nothing, trusting
 from tests.integration.rpcs import CLIENT_FILES, methods_of
 from tests.integration.single_node import SingleNode
+from tests.lengths import endurance
 from tests.unit.client.fake_node import Refusal
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, record
@@ -299,7 +300,7 @@ def test_an_altered_answer_is_refused_or_changes_nothing(world: World, name: str
 @pytest.mark.full
 @pytest.mark.parametrize("name", PROVEN)
 def test_many_altered_answers_are_refused_or_change_nothing(world: World, name: str):
-    alter_answers(world, name, 60)
+    alter_answers(world, name, endurance(full=15, soak=60))
 
 
 def altering(name: str) -> Lie:

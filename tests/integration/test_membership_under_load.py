@@ -22,6 +22,7 @@ from tests.integration.accounts import (
     same_head,
 )
 from tests.integration.membership import SLOW_TICKS, WITHIN_S, Membership
+from tests.lengths import endurance
 from twinledger.cli.root import root
 from twinledger.client import connect, proofs
 from twinledger.devnet.control import Devnet
@@ -134,8 +135,8 @@ def _closed(log: Path, gone: NodeEntry) -> bool:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("members", "think_s"),
-    [(("plant",), THINK_S), (("plant", "maker", "owner"), 0.0)],
-    ids=["one, at a moderate load", "three, at as much load as there is"],
+    [(("plant",), THINK_S), (endurance(full=("plant",), soak=("plant", "maker", "owner")), 0.0)],
+    ids=["at a moderate load", "at as much load as there is"],
 )
 def test_members_come_replace_two_nodes_at_once_and_go_again(
     tmp_path: Path, members: tuple[str, ...], think_s: float

@@ -1,4 +1,4 @@
-"""Every supported Python of this machine computes the same bytes, and their nodes agree.
+"""The other supported Pythons of this machine compute the same bytes, and their nodes agree.
 
 Each Python gets the environment that `scripts/test --pythons` uses, which is kept for the next run.
 """
@@ -8,11 +8,13 @@ import os
 import subprocess
 import sys
 from functools import cache
+from itertools import islice
 from pathlib import Path
 
 import pytest
 
 from tests.integration.accounts import WITHIN_S, Accounts, check_node, load, same_head
+from tests.lengths import endurance
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -40,10 +42,10 @@ def output(*command: str | Path) -> str:
 
 @cache
 def other_pythons() -> dict[str, str]:
-    """Returns the machine's supported Pythons by version, without the one that runs the tests."""
+    """Returns the oldest of the machine's other supported Pythons by version; with --soak, all."""
     pythons = dict(line.split(" ", 1) for line in output("scripts/pythons").splitlines())
     pythons.pop(f"{sys.version_info.major}.{sys.version_info.minor}", None)
-    return pythons
+    return dict(islice(pythons.items(), endurance(full=1, soak=None)))
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -19,6 +19,7 @@ import pytest
 from tests.integration.accounts import POLL_S, WITHIN_S
 from tests.integration.commands import run
 from tests.integration.membership import SLOW_TICKS, Membership
+from tests.lengths import endurance
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -280,6 +281,7 @@ async def wander(membership: Membership, chance: random.Random, steps: int) -> N
 
 @pytest.mark.full
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(endurance(full=1, soak=6)))
 def test_no_order_of_changes_idle_periods_and_restarts_locks_anybody_out(tmp_path, seed: int):
-    lived(tmp_path, 4, lambda membership: wander(membership, random.Random(seed), 10))
+    steps = endurance(full=5, soak=10)
+    lived(tmp_path, 4, lambda membership: wander(membership, random.Random(seed), steps))

@@ -14,6 +14,7 @@ import pytest
 from scripts.benchmark.chain import ADMIN, Chain, member
 from tests.integration.calling import calling_as
 from tests.integration.single_node import code_of, free_address
+from tests.lengths import endurance
 from tests.transport_keys import channel
 from twinledger.client import Identity
 from twinledger.client import operations as op
@@ -202,5 +203,5 @@ def test_a_new_node_joins_by_a_snapshot_and_proves_what_the_others_prove(tmp_pat
 
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_a_new_node_joins_a_chain_of_20_000_blocks(tmp_path: Path) -> None:
-    asyncio.run(story_of_a_new_node(tmp_path, 20_000))
+def test_a_new_node_joins_a_long_chain(tmp_path: Path) -> None:
+    asyncio.run(story_of_a_new_node(tmp_path, endurance(full=3_100, soak=20_000)))

@@ -10,6 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.conftest import SEED_LINE
+from tests.lengths import endurance
 from twinledger.consensus import proof_checks
 from twinledger.simulation import InvariantBroken, Lies, run
 
@@ -42,7 +43,7 @@ def test_one_liar_does_not_stop_the_others(
 
 @pytest.mark.full
 @each_liar
-@pytest.mark.parametrize("group", range(1, 130))
+@pytest.mark.parametrize("group", range(1, endurance(full=10, soak=130)))
 def test_one_liar_does_not_stop_the_others_in_further_seeds(
     group: int, liar: Lies, record_property: Property
 ) -> None:

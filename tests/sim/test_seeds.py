@@ -9,6 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.conftest import SEED_LINE
+from tests.lengths import endurance
 from twinledger.simulation import Result, run
 
 GROUP = 10
@@ -40,7 +41,7 @@ def test_every_seed_is_sound(group: int, record_property: Property) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("group", range(1, 130))
+@pytest.mark.parametrize("group", range(1, endurance(full=5, soak=130)))
 def test_every_further_seed_is_sound(group: int, record_property: Property) -> None:
     check_group(group, record_property)
 

@@ -6,10 +6,11 @@ from functools import partial
 import pytest
 
 from tests.conftest import SEED_LINE
+from tests.lengths import endurance
 from tests.walks.simulated import FOUNDERS, SimulatedWorld, simulated
 from tests.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
 
-TOGETHER = 10
+TOGETHER = 2
 """The number of walks in one test."""
 ONE_OF_EACH = [Step(kind, which=2, amount=3) for kind in Kind]
 IDLE_S = 25
@@ -70,7 +71,7 @@ def test_a_world_without_a_quorum_is_detected() -> None:
 
 @pytest.mark.full
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("first", range(0, 500, TOGETHER))
+@pytest.mark.parametrize("first", range(0, endurance(full=8, soak=500), TOGETHER))
 def test_no_sequence_of_operations_keeps_anybody_from_being_served(
     record_property, first: int
 ) -> None:

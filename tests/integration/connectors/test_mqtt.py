@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import os
 import random
 import signal
 import threading
@@ -18,6 +17,7 @@ import pytest
 
 from tests.integration.connectors.plant import SIGNER, Connector, settings_file
 from tests.integration.single_node import free_address
+from tests.lengths import endurance
 from tests.mosquitto import Device, Mosquitto, find_program
 from tests.user import User
 from twinledger.client import SyncLedger, connect_sync
@@ -324,7 +324,7 @@ def test_every_reading_is_recorded_once_through_a_restart_of_each_part(devnet, t
 
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_every_reading_is_recorded_once_through_ten_minutes_of_restarts(tmp_path) -> None:
-    seconds = float(os.environ.get("TWINLEDGER_RESTART_SECONDS", "600"))
+def test_every_reading_is_recorded_once_through_restarts_in_any_order(tmp_path) -> None:
+    seconds = endurance(full=45, soak=600)
     with running_devnet(tmp_path, 4) as devnet:
         print(restart_everything(devnet, tmp_path, seconds, "5"))

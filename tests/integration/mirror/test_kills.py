@@ -14,6 +14,7 @@ import pytest
 from tests.integration.accounts import THINK_S, Accounts, load, more_acknowledged
 from tests.integration.commands import answer
 from tests.integration.mirror.mirror_run import MirrorRun, devnet_in
+from tests.lengths import endurance
 from tests.postgres import DATABASES, Postgres, empty_database
 from twinledger.client import connect
 from twinledger.client import operations as op
@@ -21,7 +22,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.mirror.database.connecting import Database
 
 CALLERS = 4
-STORM_S = 600
+STORM_S = endurance(full=30, soak=600)
 
 
 class Storm:
@@ -73,7 +74,7 @@ class Storm:
             await self.catch_up()
             await fault()
 
-    async def ten_minutes(self) -> None:
+    async def at_random(self) -> None:
         print("seed", seed := random.randrange(1 << 32))
         chance, end = random.Random(seed), time.monotonic() + STORM_S
         kills = (self.kill_mirror, self.kill_node, self.kill_database, self.kill_all)
@@ -147,7 +148,5 @@ def test_a_kill_of_each_loses_nothing(request: pytest.FixtureRequest, kind: str,
 @pytest.mark.full
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("kind", DATABASES)
-def test_ten_minutes_of_kills_lose_nothing(
-    request: pytest.FixtureRequest, kind: str, tmp_path: Path
-):
-    weather(request, kind, tmp_path, Storm.ten_minutes)
+def test_kills_in_any_order_lose_nothing(request: pytest.FixtureRequest, kind: str, tmp_path: Path):
+    weather(request, kind, tmp_path, Storm.at_random)

@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.conftest import require_compiled
+from tests.lengths import endurance
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, MemoryState
 from tests.unit.ledger.wire import (
     create,
@@ -32,6 +33,7 @@ SURROUNDINGS = (
     {"PYTHONHASHSEED": "4711", "LC_ALL": "C", "PYTHONUTF8": "0", "TZ": "NPT-5:45"},
 )
 """The two locales that every machine has; the second makes ASCII the default encoding."""
+MANY = endurance(full=10_000, soak=1_000_000)
 
 twin_ids = st.sampled_from(["a", "b", "c"])
 paths = st.sampled_from(["x", "x/y", "x/y/z", "w"])
@@ -88,8 +90,8 @@ def test_a_rejected_transaction_leaves_no_trace_in_the_state(
 
 @pytest.mark.parametrize(
     "transactions",
-    [400, pytest.param(1_000_000, marks=[pytest.mark.full, pytest.mark.timeout(5_400)])],
-    ids=["some", "a million"],
+    [400, pytest.param(MANY, marks=[pytest.mark.full, pytest.mark.timeout(14_400)])],
+    ids=["some", "many"],
 )
 def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_locale(
     transactions: int,

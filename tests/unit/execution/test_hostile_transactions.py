@@ -10,6 +10,7 @@ from typing import Final
 
 import pytest
 
+from tests.lengths import endurance
 from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, judged
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
@@ -30,7 +31,7 @@ from twinledger.twins.reading import relationships, twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of
 
 SEEDS: Final = 20
-SEEDS_FULL: Final = 2_000
+SEEDS_FULL: Final = endurance(full=120, soak=2_000)
 BLOCKS: Final = 6
 """Of a seed. Then the chain begins again, for what is left of it has little more to decide."""
 TRANSACTIONS: Final = 8

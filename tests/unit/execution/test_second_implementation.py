@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import pytest
 
+from tests.lengths import endurance
 from tests.unit.consortium.governed import join_of
 from tests.unit.execution.chain import (
     SECOND_US,
@@ -61,6 +62,7 @@ from twinledger.ledger.roles import Role
 from twinledger.v1.governance_pb2 import GrantNamespaces, Propose, UpdateNode
 from twinledger.v1.operation_pb2 import Operation
 
+MANY_SEEDS: Final = range(2, endurance(full=16, soak=200))
 NARROW: Final = replace(
     LIMITS,
     max_authors=3,
@@ -234,7 +236,7 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
 
 @pytest.mark.parametrize(
     "seeds",
-    [range(2), pytest.param(range(2, 200), marks=[pytest.mark.full, pytest.mark.timeout(3_600)])],
+    [range(2), pytest.param(MANY_SEEDS, marks=[pytest.mark.full, pytest.mark.timeout(3_600)])],
     ids=["some", "many"],
 )
 @pytest.mark.parametrize(

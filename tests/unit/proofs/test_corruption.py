@@ -12,6 +12,7 @@ from types import ModuleType
 
 import pytest
 
+from tests.lengths import endurance
 from tests.unit.proofs.bundles import text
 from tests.unit.proofs.cases import Case, cases
 from tests.unit.proofs.corruptions import CLASSES
@@ -198,7 +199,7 @@ def test_no_corrupted_bundle_verifies(corruption: Callable[[Case, random.Random]
 
 @pytest.mark.full
 @pytest.mark.parametrize("corruption", CLASSES, ids=lambda corruption: corruption.__name__)
-def test_no_corrupted_bundle_of_a_thousand_verifies(
+def test_no_corrupted_bundle_of_many_verifies(
     corruption: Callable[[Case, random.Random], bytes | None],
 ):
-    print(corruption.__name__, dict(corrupt(corruption, 1_000)))
+    print(corruption.__name__, dict(corrupt(corruption, endurance(full=200, soak=1_000))))

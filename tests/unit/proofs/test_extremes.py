@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from tests.lengths import endurance
 from tests.unit.ledger.trees import MemoryHistory
 from tests.unit.proofs.cases import cases, world
 from tests.unit.proofs.corruptions import slots, taken, written
@@ -31,7 +32,7 @@ pytestmark = pytest.mark.timeout(120)
 
 SIZES = [-(1 << 64), -2, -1, 0, 1, 2, 3, 4, 7, 8, (1 << 63) - 1, 1 << 63, 1 << 64, (1 << 64) + 1]
 HASH = sha256(b"any").digest()
-ROUNDS = [400, pytest.param(40_000, marks=pytest.mark.full)]
+ROUNDS = [400, pytest.param(endurance(full=4_000, soak=40_000), marks=pytest.mark.full)]
 
 
 def passes(check: Callable[..., object], *arguments: object) -> bool:

@@ -10,6 +10,7 @@ import jsonschema_rs
 import pytest
 
 from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from tests.lengths import endurance
 from tests.unit.execution.ruling import adopted
 from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
@@ -166,10 +167,11 @@ def test_schemathesis_finds_no_server_error(rig: Rig, tmp_path: Path):
 
 @pytest.mark.full
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("real_names", [False, True])
+@pytest.mark.parametrize("real_names", endurance(full=[True], soak=[False, True]))
 @pytest.mark.usefixtures("addresses")
 def test_schemathesis_finds_no_server_error_in_a_long_run(
     rig: Rig, tmp_path: Path, real_names: bool
 ):
-    options = ("--phases", "examples,coverage,fuzzing", "--max-examples", "100")
+    phases = endurance(full="examples,fuzzing", soak="examples,coverage,fuzzing")
+    options = ("--phases", phases, "--max-examples", endurance(full="10", soak="100"))
     schemathesis(rig, tmp_path, *options, real_names=real_names)

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.lengths import only_full, seeds
+from tests.lengths import endurance, only_full, seeds
 from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, judged, signer
 from tests.unit.execution.hostile import founded, ground, removing, voting
 from tests.unit.execution.rule_traffic import RuleTraffic
@@ -82,7 +82,7 @@ def counted(chain: Chain, payloads: Iterable[bytes]) -> Counter[str]:
     return sum((append(chain, payload) for payload in payloads), Counter[str]())
 
 
-@pytest.mark.parametrize("seed", seeds(1, 10))
+@pytest.mark.parametrize("seed", seeds(1, endurance(full=3, soak=10)))
 @pytest.mark.parametrize("limits", [DEFAULT_LIMITS, TIGHT], ids=["default", "tight"])
 def test_both_agree_on_random_traffic(limits: Any, seed: int):
     chain = Weighing(limits)
@@ -168,12 +168,12 @@ def run_rules(bodies: Iterable[str], seed: int, blocks: int) -> Counter[str]:
     return counted(chain, (block() for _ in range(blocks)))
 
 
-@pytest.mark.parametrize("seed", seeds(0, 3 * len(RULES)))
+@pytest.mark.parametrize("seed", seeds(0, endurance(full=1, soak=3) * len(RULES)))
 def test_both_agree_on_each_rule_alone(seed: int):
     run_rules([RULES[seed % len(RULES)]], seed, 12)
 
 
-@pytest.mark.parametrize("seed", seeds(0, 60))
+@pytest.mark.parametrize("seed", seeds(0, endurance(full=15, soak=60)))
 def test_both_agree_on_rules_that_meet(seed: int):
     assert run_rules(random.Random(seed).sample(RULES[:2] + RULES[3:], 6), seed, 8)["COMMITTED"]
 

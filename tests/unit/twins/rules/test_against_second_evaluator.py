@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import require_compiled
-from tests.lengths import only_full
+from tests.lengths import endurance, only_full
 from tests.unit.twins.rules import second_evaluator
 from tests.unit.twins.rules.generated_expressions import NOW_US, cases, digest, outcome
 from twinledger.compiled import FORM
@@ -19,7 +19,13 @@ from twinledger.twins.rules.functions import FUNCTIONS
 
 @pytest.mark.parametrize(
     ("seed", "count"),
-    [(0, 5_000), *(pytest.param(seed, 100_000, marks=pytest.mark.full) for seed in range(1, 11))],
+    [
+        (0, 5_000),
+        *(
+            pytest.param(seed, 100_000, marks=pytest.mark.full)
+            for seed in range(1, endurance(full=2, soak=11))
+        ),
+    ],
 )
 def test_a_second_evaluator_has_the_same_results_and_steps(seed: int, count: int):
     kinds: Counter[str] = Counter()
@@ -39,7 +45,7 @@ def test_a_second_evaluator_has_the_same_results_and_steps(seed: int, count: int
     assert set(FUNCTIONS) - succeeded == {"duration"}  # which is never a result
 
 
-@pytest.mark.parametrize("count", [2_000, *only_full([100_000])])
+@pytest.mark.parametrize("count", [2_000, *only_full([endurance(full=20_000, soak=100_000)])])
 def test_compiled_and_interpreted_have_the_same_results_reasons_and_steps(count: int):
     require_compiled(FORM)
     root = Path(__file__).resolve().parents[4]
