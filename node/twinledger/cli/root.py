@@ -23,7 +23,7 @@ COMMANDS = {
         f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING
     ),
     "model": LazyCommand(
-        f"{_HERE}.models.group", "model", "client", "Define the types of twins.", _USING
+        f"{_HERE}.models", "model", "client", "Define the types of twins.", _USING
     ),
     "rule": LazyCommand(
         f"{_HERE}.rules.group", "rule", "client", "Agree on rules that act by themselves.", _USING
@@ -105,7 +105,7 @@ COMMANDS = {
         _OPERATING,
     ),
     "connect": LazyCommand(
-        f"{_HERE}.connectors.group",
+        f"{_HERE}.connect",
         "connect",
         "connectors",
         "Connect a plant's machines to the ledger.",

@@ -13,8 +13,8 @@ import click
 from twinledger.cli import verify_page
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json, report
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.sample_files import parse_samples
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.files import durable
@@ -104,7 +104,6 @@ twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
     metavar="OUT",
     help="Also write a page to print. If the check fails, an earlier page there is removed.",
 )
-@json_option
 def verify(
     *,
     file: BinaryIO,
@@ -114,7 +113,6 @@ def verify(
     samples: BinaryIO | None,
     attached: BinaryIO | None,
     page: Path | None,
-    as_json: bool,
 ) -> None:
     """Checks a proof file and says what it proves, who signed, and what it does not prove.
 
@@ -134,7 +132,7 @@ def verify(
         recovery=None if recovery is None else _read(recovery),
         samples=None if samples is None else InputFile(_name(samples), samples.read()),
     )
-    with _reporting_failure(as_json=as_json):
+    with _reporting_failure():
         proven = _check(inputs)
         if attached is not None:
             proven = with_file(proven, Path(_name(attached)).name, read_chunks(attached))
@@ -142,7 +140,7 @@ def verify(
         html = verify_page.render(proven, inputs, list(_details(proven)), time.time_ns() // 1000)
         with _page_errors(page):
             durable.create(page, html.encode())
-    if as_json:
+    if wants_json():
         print_json(proven.as_json())
     else:
         _print(proven)
@@ -193,7 +191,7 @@ def _with_samples(proven: Proven, file: InputFile) -> Proven:
 
 
 @contextmanager
-def _reporting_failure(*, as_json: bool) -> Iterator[None]:
+def _reporting_failure() -> Iterator[None]:
     """Says what a failed check means, reports its error, and exits with 1."""
     try:
         yield
@@ -203,12 +201,12 @@ def _reporting_failure(*, as_json: bool) -> Iterator[None]:
         summary = [_FAILURES.get(error.code, _FAILED)]
         if error.code not in _OF_VALID_PROOFS:
             summary.append(_NO_VERDICT)
-        if as_json:
+        if wants_json():
             content = {**error_json(error), "proven": False, "summary": summary}
             click.echo(json.dumps(content), err=True)
         else:
             click.echo(_section("NOT PROVEN", summary) + "\n", err=True)
-            report(error, context)
+            report(error)
         context.exit(1)
 
 

@@ -7,8 +7,8 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
 from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
@@ -29,12 +29,11 @@ def evidence() -> None:
 
 
 @evidence.command("list", example="twinledger consortium evidence list --devnet D")
-@json_option
 @connection_options
-def list_(as_json: bool, connection: Connection) -> None:
+def list_(connection: Connection) -> None:
     """Lists all evidence that the node has, after checking each piece here."""
-    pieces = connection.run(_read)
-    if as_json:
+    pieces = connection.run(lambda ledger: ledger.evidence())
+    if wants_json():
         print_json({"evidence": [_json(each) for each in pieces]})
         return
     print_table(
@@ -54,9 +53,8 @@ def list_(as_json: bool, connection: Connection) -> None:
 @evidence.command(example="twinledger consortium evidence show maker/maker-1 --devnet D")
 @click.argument("witness")
 @click.option("--out", type=FILE, help="Write the evidence there, for others to check.")
-@json_option
 @connection_options
-def show(witness: str, out: Path | None, as_json: bool, connection: Connection) -> None:
+def show(witness: str, out: Path | None, connection: Connection) -> None:
     """Shows the two contradicting versions that one node signed.
 
     WITNESS is the signer: its name as `list` shows it, or the first digits of its key.
@@ -64,7 +62,7 @@ def show(witness: str, out: Path | None, as_json: bool, connection: Connection) 
     piece = _evidence_against(connection, witness)
     if out is not None:
         write_new_file(out, piece.content)
-    if as_json:
+    if wants_json():
         print_json(_json(piece))
     else:
         print_fields(_fields(piece))
@@ -73,9 +71,8 @@ def show(witness: str, out: Path | None, as_json: bool, connection: Connection) 
 @evidence.command(example="twinledger consortium evidence submit maker/maker-1 --devnet D")
 @click.argument("witness", required=False)
 @click.option("--file", type=FILE, help="Evidence as `show --out` writes it.")
-@json_option
 @connection_options
-def submit(witness: str | None, file: Path | None, as_json: bool, connection: Connection) -> None:
+def submit(witness: str | None, file: Path | None, connection: Connection) -> None:
     """Disqualifies the key that signed two contradicting versions of the ledger.
 
     Name the signer (WITNESS) as `list` shows it, or give an evidence file. From the next block on,
@@ -96,15 +93,11 @@ def submit(witness: str | None, file: Path | None, as_json: bool, connection: Co
         return await ledger.submit(submit_evidence(content))
 
     receipt = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json(receipt)
     else:
         named = receipt.events[0].subject
         click.echo(f"Disqualified the witness key of {named} in block {receipt.height}.")
-
-
-async def _read(ledger: Ledger) -> list[ListedEvidence]:
-    return await ledger.evidence()
 
 
 def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
@@ -114,7 +107,9 @@ def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
         LedgerError: EVIDENCE_NOT_FOUND, also if the choice is ambiguous: several keys of one
             witness may have lied.
     """
-    matching = [each for each in connection.run(_read) if each.fits(witness)]
+    matching = [
+        each for each in connection.run(lambda ledger: ledger.evidence()) if each.fits(witness)
+    ]
     unsubmitted = [each for each in matching if each.disqualified_height is None]
     chosen = unsubmitted if len(matching) > 1 else matching
     if len(chosen) != 1:

@@ -1,7 +1,6 @@
 """`twinledger genesis`: creates, signs and reads the file that a chain begins with."""
 
 import time
-from collections.abc import Iterable, Mapping
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
@@ -9,16 +8,24 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_fields,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
@@ -61,51 +68,46 @@ def genesis() -> None:
     metavar="NAME=N",
     help="Set a rule, such as admit_member_percent. Repeat it for several.",
 )
-@json_option
-def create(
-    file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...], as_json: bool
-) -> None:
+def create(file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...]) -> None:
     """Creates a genesis file without members."""
     raw = begin_draft(
         name,
         time.time_ns() // 1000,
-        Limits(**_numbers(limits, RANGES, "limit")),
-        Rules(**_numbers(rules, RULE_RANGES, "rule")),
+        Limits(**named_numbers(limits, RANGES)),
+        Rules(**named_numbers(rules, RULE_RANGES)),
     )
     write_new_file(file, raw)
-    if as_json:
-        print_json({"file": file, "name": name})
-    else:
-        click.echo(f"Began {file}. Next: {next_command(Step.ADD_FOUNDER, genesis_file=file)}")
+    print_answer(
+        {"file": file, "name": name},
+        f"Began {file}. Next: {next_command(Step.ADD_FOUNDER, genesis_file=file)}",
+    )
 
 
 @genesis.command(example="twinledger genesis add genesis.json utility.join.json")
 @click.argument("file", type=FILE)
 @click.argument("join_file", type=FILE)
-@json_option
-def add(file: Path, join_file: Path, as_json: bool) -> None:
+def add(file: Path, join_file: Path) -> None:
     """Adds a founding member; refused once a member has signed."""
     join = read_join_file(join_file)
     raw = add_member(read_file(file, Code.GENESIS_INVALID), join)
     replace_file(file, raw)
     parsed = Genesis.parse(raw)
-    if as_json:
-        print_json(_json(parsed))
-    else:
-        click.echo(f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.")
+    print_answer(
+        _json(parsed),
+        f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.",
+    )
 
 
 @genesis.command(example="twinledger genesis sign genesis.json --key utility.admin.key")
 @click.argument("file", type=FILE)
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
-@json_option
-def sign(file: Path, key: Path, as_json: bool) -> None:
+def sign(file: Path, key: Path) -> None:
     """Signs a genesis file for a member. Read it first with `genesis show`."""
     parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     identity = Identity.load(key, ask_passphrase)
     signed = parsed.signed_by(Signer(IdentityName(identity.name), identity.key))
     replace_file(file, signed.raw)
-    if as_json:
+    if wants_json():
         print_json(_json(signed))
     else:
         click.echo(f"{identity.name} signed chain {signed.chain_id.hex()}.")
@@ -114,14 +116,13 @@ def sign(file: Path, key: Path, as_json: bool) -> None:
 
 @genesis.command(example="twinledger genesis show genesis.json")
 @click.argument("file", type=FILE)
-@json_option
-def show(file: Path, as_json: bool) -> None:
+def show(file: Path) -> None:
     """Shows everything in a genesis file.
 
     That is its chain id, members, nodes, limits, rules and signatures.
     """
     parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
-    if as_json:
+    if wants_json():
         print_json(_json(parsed))
     else:
         _print(parsed)
@@ -134,8 +135,7 @@ def show(file: Path, as_json: bool) -> None:
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
-@json_option
-def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
+def profile(file: Path, out: Path, key: Path | None) -> None:
     """Writes a profile: the file with which commands and programs connect.
 
     It names the founding nodes and their TLS certificates. It is only as trustworthy as the genesis
@@ -145,23 +145,10 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
     parsed.require_signed()
     founding = replace(Profile.of_genesis(parsed), key=key.resolve() if key else None)
     write_new_file(out, founding.to_toml().encode())
-    if as_json:
-        print_json({"profile": out, "chain_id": parsed.chain_id})
-    else:
-        click.echo(f"Wrote {out}, for chain {parsed.chain_id.hex()}.")
-
-
-def _numbers(
-    texts: Iterable[str], ranges: Mapping[str, tuple[int, int]], kind: str
-) -> dict[str, int]:
-    numbers = {}
-    for text in texts:
-        name, _, number = text.partition("=")
-        if name not in ranges or not number.isdecimal():
-            names = ", ".join(ranges)
-            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is no {kind}=N; there are {names}")
-        numbers[name] = int(number)
-    return numbers
+    print_answer(
+        {"profile": out, "chain_id": parsed.chain_id},
+        f"Wrote {out}, for chain {parsed.chain_id.hex()}.",
+    )
 
 
 def _signers(parsed: Genesis, member: str) -> str | None:

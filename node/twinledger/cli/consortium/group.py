@@ -11,8 +11,8 @@ from twinledger.cli.consortium.recover import recover
 from twinledger.cli.consortium.rendering import basis_json, print_basis
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_json, print_table, time_text
+from twinledger.cli.shell.options import DIRECTORY, FILE, valid_days_option
+from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import Identity, Ledger, Member, Profile
 from twinledger.client.records.consortium import ConsortiumState
@@ -37,13 +37,9 @@ def consortium() -> None:
     """
 
 
-consortium.add_command(
-    changes.changes("plan", changes.show_plan, "Shows what a change would do, and changes nothing.")
-)
-consortium.add_command(
-    changes.changes("propose", changes.propose, "Plans a change and puts it to the vote.")
-)
 for command in (
+    changes.plan,
+    changes.propose,
     voting.proposals,
     voting.vote,
     voting.withdraw,
@@ -81,16 +77,9 @@ def join() -> None:
 )
 @click.option("--admin", default="admin", show_default=True, help="Its first admin's name.")
 @click.option("--key", type=FILE, help="The key file of an existing admin.")
-@click.option(
-    "--valid-days",
-    type=click.IntRange(1, 36_500),
-    default=730,
-    show_default=True,
-    help="How long the node's certificate is valid.",
-)
+@valid_days_option
 @sealed_option
-@json_option
-def init(folder: Path, key: Path | None, sealed: bool, as_json: bool, **about: Any) -> None:
+def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
     """Creates your company's keys, and the join file that introduces it to the others.
 
     The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
@@ -102,16 +91,15 @@ def init(folder: Path, key: Path | None, sealed: bool, as_json: bool, **about: A
     admin = Identity.load(key, ask_passphrase) if key else None
     join_file = make_join(folder, new, new_passphrase(folder, sealed), admin)
     file = folder / JOIN_FILE
-    if as_json:
-        print_json({"join_file": file, "member": join_file.member.name, "node_id": new.node_id})
-    else:
-        click.echo(f"Made {file}. Hand it over; keep everything else in {folder} to yourself.")
+    print_answer(
+        {"join_file": file, "member": join_file.member.name, "node_id": new.node_id},
+        f"Made {file}. Hand it over; keep everything else in {folder} to yourself.",
+    )
 
 
 @consortium.command(example="twinledger consortium show --devnet D")
-@json_option
 @connection_options
-def show(as_json: bool, connection: Connection) -> None:
+def show(connection: Connection) -> None:
     """Shows the members and their nodes as the ledger has them."""
 
     async def work(ledger: Ledger) -> tuple[ConsortiumState, bytes]:
@@ -119,7 +107,7 @@ def show(as_json: bool, connection: Connection) -> None:
 
     now, chain_id = connection.run(work)
     current = now.consortium
-    if as_json:
+    if wants_json():
         about = {"chain_id": chain_id, "name": current.name, "height": now.height}
         agreed = {"members": current.members, "namespaces": dict(current.namespaces)}
         print_json({**about, **agreed, "basis": basis_json(now)})
@@ -145,9 +133,8 @@ def show(as_json: bool, connection: Connection) -> None:
 @consortium.command(example=_PROFILE_EXAMPLE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Call with this key file, and name it in the new profile.")
-@json_option
 @connection_options
-def profile(out: Path, key: Path | None, as_json: bool, connection: Connection) -> None:
+def profile(out: Path, key: Path | None, connection: Connection) -> None:
     """Writes a fresh profile: the nodes as the ledger has them now, with their certificates.
 
     Without --key it names no key and can be handed over: to a newcomer, to a client whose profile
@@ -171,7 +158,7 @@ def profile(out: Path, key: Path | None, as_json: bool, connection: Connection) 
     if key is not None:
         fresh = replace(fresh, key=key.resolve())
     fresh.save(out)
-    if as_json:
+    if wants_json():
         print_json({"profile": out, "height": fresh.height, "key": fresh.key})
         return
     click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")

@@ -9,8 +9,8 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json, print_table, time_text
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
 from twinledger.client import (
     Identity,
@@ -79,7 +79,6 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     help="The end of its validity.",
 )
 @sealed_option
-@json_option
 @connection_options
 def add(
     name: str,
@@ -90,7 +89,6 @@ def add(
     valid_from: int,
     valid_until: int,
     sealed: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Registers a person or device, so that it can sign for its member.
@@ -131,7 +129,7 @@ def add(
         receipt = submit_new_key(connection.run, work, delete=out.unlink, advice=advice)
     else:
         receipt = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json(receipt)
     else:
         click.echo(f"Admitted {name} as {role} in block {receipt.height}.")
@@ -149,9 +147,8 @@ def _check_public_key_options(role: str, key_proof: str | None, out: Path | None
 
 @identity.command("list", example="twinledger identity list --member utility --devnet D")
 @click.option("--member", default="", help="Only this member's.")
-@json_option
 @connection_options
-def list_identities(member: str, as_json: bool, connection: Connection) -> None:
+def list_identities(member: str, connection: Connection) -> None:
     """Lists identities, revoked ones too."""
 
     async def work(ledger: Ledger) -> tuple[list[IdentityRecord], int]:
@@ -159,7 +156,7 @@ def list_identities(member: str, as_json: bool, connection: Connection) -> None:
         return records, ledger.now_us
 
     records, now_us = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json({"identities": records})
         return
     print_table(
@@ -188,28 +185,19 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 
 @identity.command(example="twinledger identity revoke utility/gateway-1 --devnet D")
 @click.argument("name", metavar="MEMBER/NAME")
-@json_option
 @connection_options
-def revoke(name: str, as_json: bool, connection: Connection) -> None:
+def revoke(name: str, connection: Connection) -> None:
     """Revokes an identity for ever; its name is never used again."""
-
-    async def work(ledger: Ledger) -> TransactionReceipt:
-        return await ledger.identities.revoke(name)
-
-    receipt = connection.signing_for(name).run(work)
-    if as_json:
-        print_json(receipt)
-    else:
-        click.echo(f"Revoked {name} in block {receipt.height}.")
+    receipt = connection.signing_for(name).run(lambda ledger: ledger.identities.revoke(name))
+    print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
 
 
 @identity.command(example="twinledger identity rotate utility/admin --out new.key --devnet D")
 @click.argument("name", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, required=True, help="Where to write the new key.")
 @sealed_option
-@json_option
 @connection_options
-def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connection) -> None:
+def rotate(name: str, out: Path, sealed: bool, connection: Connection) -> None:
     """Gives an identity another key; the old one can no longer sign.
 
     An admin of the member signs, or the identity itself. The new key is written before it takes
@@ -228,7 +216,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
         f"refused, use the new one in {out} (public key {created.public_key.hex()})"
     )
     receipt = submit_new_key(signing.run, work, delete=out.unlink, advice=advice)
-    if as_json:
+    if wants_json():
         print_json(receipt)
     else:
         click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")

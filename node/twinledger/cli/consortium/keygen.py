@@ -5,8 +5,8 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
 from twinledger.client import Identity
 
@@ -15,8 +15,7 @@ from twinledger.client import Identity
 @click.argument("identity", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, help="Where to write it. [default: MEMBER.NAME.key]")
 @sealed_option
-@json_option
-def keygen(identity: str, out: Path | None, sealed: bool, as_json: bool) -> None:
+def keygen(identity: str, out: Path | None, sealed: bool) -> None:
     """Makes a key for a person or device, in a file that only you can read.
 
     MEMBER is your company's name in the consortium; MEMBER/NAME is the identity that will sign with
@@ -33,7 +32,7 @@ def keygen(identity: str, out: Path | None, sealed: bool, as_json: bool) -> None
         "key_proof": created.key_proof.hex(),
         "file": str(out),
     }
-    if as_json:
+    if wants_json():
         print_json(fields)
     else:
         print_fields(fields.items())

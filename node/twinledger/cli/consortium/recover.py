@@ -8,12 +8,14 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
+from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import (
+    print_answer,
     print_fields,
     print_json,
     print_table,
     print_warnings,
+    wants_json,
     warnings_json,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -68,8 +70,7 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
     type=FILE,
     help="Sign with this key file of an admin of its member, not with the node's own key.",
 )
-@json_option
-def statement(config: Path, out: Path, key: Path | None, as_json: bool) -> None:
+def statement(config: Path, out: Path, key: Path | None) -> None:
     """Writes a signed statement of how much of the ledger a surviving node has."""
     from twinledger.maintenance.recovery import make_statement
 
@@ -77,7 +78,7 @@ def statement(config: Path, out: Path, key: Path | None, as_json: bool) -> None:
     with storage_errors():
         signed = make_statement(config, admin, ask_passphrase)
     write_new_file(out, signed.raw)
-    if as_json:
+    if wants_json():
         print_json(statement_json(signed))
     else:
         print_statement(signed)
@@ -109,9 +110,8 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
     required=True,
     help="A member's join file. Repeat it for several.",
 )
-@json_option
 def draft_file(
-    file: Path, config: Path, statements: tuple[Path, ...], joins: tuple[Path, ...], as_json: bool
+    file: Path, config: Path, statements: tuple[Path, ...], joins: tuple[Path, ...]
 ) -> None:
     """Drafts the recovery file, on the surviving node with the newest signed ledger.
 
@@ -124,7 +124,7 @@ def draft_file(
     with storage_errors():
         recovery = make_draft(config, signed, [read_join_file(each) for each in joins])
     write_new_file(file, recovery.raw)
-    _print(recovery, as_json)
+    _print(recovery)
 
 
 @recover.command(example="twinledger consortium recover sign recovery.json --key utility.admin.key")
@@ -133,8 +133,7 @@ def draft_file(
 @click.option(
     "--data", type=DIRECTORY, help="A survivor's data folder: to check for reused ids and keys."
 )
-@json_option
-def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
+def sign(file: Path, key: Path, data: Path | None) -> None:
     """Signs a recovery for a member. Read it first with `show`.
 
     Give a survivor's data folder if you have one: a recovery that reuses a node id or a key is
@@ -153,15 +152,14 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
             check_unused(recovery, data)
     signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
-    _print(signed, as_json)
+    _print(signed)
 
 
 @recover.command(example="twinledger consortium recover show recovery.json")
 @click.argument("file", type=FILE)
-@json_option
-def show(file: Path, as_json: bool) -> None:
+def show(file: Path) -> None:
     """Shows a recovery file in full, after checking its parts."""
-    _print(read_recovery(file), as_json)
+    _print(read_recovery(file))
 
 
 @recover.command(
@@ -173,17 +171,7 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The folder from `join init`.")
 @click.option("--genesis", type=FILE, required=True, help="The genesis file.")
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, which stays as it is.")
-@click.option(
-    "--listen-client",
-    metavar="HOST:PORT",
-    help="Listen here instead of at the address in the recovery file.",
-)
-@click.option(
-    "--listen-peer",
-    metavar="HOST:PORT",
-    help="Listen here instead of at the address in the recovery file.",
-)
-@json_option
+@listen_options
 def apply(
     file: Path,
     folder: Path,
@@ -191,7 +179,6 @@ def apply(
     data: Path | None,
     listen_client: str | None,
     listen_peer: str | None,
-    as_json: bool,
 ) -> None:
     """Prepares a member's fresh node to run the restarted ledger.
 
@@ -209,7 +196,7 @@ def apply(
         f"content and content-keys, move both into {folder} before the first start. What no "
         "member moves is lost (docs/operations/content.md)."
     )
-    if as_json:
+    if wants_json():
         made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
         print_json(made | warnings_json([warning]))
     else:
@@ -222,36 +209,31 @@ def apply(
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
-@json_option
-def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
+def profile(file: Path, out: Path, key: Path | None) -> None:
     """Writes a profile with which commands and programs connect to the fresh nodes."""
     recovery = read_recovery(file)
     write_new_file(out, profile_of(recovery, key).to_toml().encode())
-    if as_json:
-        print_json({"profile": out, "chain_id": recovery.chain_id, "epoch": recovery.epoch})
-    else:
-        click.echo(f"Wrote {out}, for epoch {recovery.epoch} of chain {recovery.chain_id.hex()}.")
+    print_answer(
+        {"profile": out, "chain_id": recovery.chain_id, "epoch": recovery.epoch},
+        f"Wrote {out}, for epoch {recovery.epoch} of chain {recovery.chain_id.hex()}.",
+    )
 
 
 @recover.command(example="twinledger consortium recover compare recovery.json other.json")
 @click.argument("file", type=FILE)
 @click.argument("other", type=FILE)
-@json_option
-def compare(file: Path, other: Path, as_json: bool) -> None:
+def compare(file: Path, other: Path) -> None:
     """Names the members that signed two rival recoveries; exits 1 if there are any."""
     one, two = read_recovery(file), read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:
         raise LedgerError(Code.RECOVERY_TWICE, ", ".join(both))
-    if as_json:
-        print_json({"signed_both": []})
-    else:
-        click.echo("No member signed both.")
+    print_answer({"signed_both": []}, "No member signed both.")
 
 
-def _print(recovery: RecoveryFile, as_json: bool) -> None:
+def _print(recovery: RecoveryFile) -> None:
     left = signatures_missing(recovery)
-    if as_json:
+    if wants_json():
         print_json(recovery_json(recovery, left))
     else:
         print_recovery(recovery, left)

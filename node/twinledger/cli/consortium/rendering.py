@@ -7,7 +7,13 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.output import print_fields, print_table, time_text
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.client import TransactionReceipt
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -36,14 +42,17 @@ _OUTCOMES: Final = {
 }
 
 
-def receipt_text(receipt: TransactionReceipt) -> str:
-    """Returns the outcome of a proposal or a vote, and how others vote on a new proposal."""
+def print_outcome(receipt: TransactionReceipt) -> None:
+    """Prints the outcome of a proposal or a vote, and how others vote on a new proposal."""
+    if wants_json():
+        print_json(receipt)
+        return
     (event,) = receipt.events
-    outcome = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
-    if event.kind != "PROPOSED":
-        return outcome
-    vote = next_command(Step.VOTE, number=event.subject)
-    return f"{outcome}\nOthers vote, with --approve or --reject: {vote}"
+    text = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
+    if event.kind == "PROPOSED":
+        vote = next_command(Step.VOTE, number=event.subject)
+        text += f"\nOthers vote, with --approve or --reject: {vote}"
+    click.echo(text)
 
 
 def change_text(change: Change) -> str:

@@ -8,17 +8,17 @@ from twinledger.cli.consortium.rendering import (
     basis_json,
     change_text,
     print_basis,
+    print_outcome,
     print_proposals,
     proposal_json,
-    receipt_text,
     replacement_warnings,
 )
 from twinledger.cli.content.warnings import removal_warnings
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json, print_warnings
-from twinledger.client import Ledger, Operation, TransactionReceipt, operations
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_answer, print_json, print_warnings, wants_json
+from twinledger.client import Ledger, TransactionReceipt, operations
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import RemoveMember
@@ -30,9 +30,8 @@ from twinledger.maintenance.removals import answering_nodes, check_removal
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium proposals --devnet D")
-@json_option
 @connection_options
-def proposals(as_json: bool, connection: Connection) -> None:
+def proposals(connection: Connection) -> None:
     """Lists proposals, the newest first, decided ones too."""
 
     async def work(ledger: Ledger) -> tuple[list[Proposal], ConsortiumState, int]:
@@ -43,7 +42,7 @@ def proposals(as_json: bool, connection: Connection) -> None:
         )
 
     all_proposals, now, now_us = connection.run(work)
-    if as_json:
+    if wants_json():
         listed = [proposal_json(each) for each in all_proposals]
         print_json({"proposals": listed, "basis": basis_json(now)})
     else:
@@ -58,9 +57,8 @@ def proposals(as_json: bool, connection: Connection) -> None:
 )
 @click.argument("number", type=click.IntRange(1))
 @click.option("--approve/--reject", default=None, help="The vote; one of the two is required.")
-@json_option
 @connection_options
-def vote(number: int, approve: bool | None, as_json: bool, connection: Connection) -> None:
+def vote(number: int, approve: bool | None, connection: Connection) -> None:
     """Votes on a proposal for your member.
 
     NUMBER is the proposal's, as `consortium proposals` lists it. The vote counts only for the
@@ -77,7 +75,7 @@ def vote(number: int, approve: bool | None, as_json: bool, connection: Connectio
         proposal = next((each for each in all_proposals if each.number == number), None)
         if proposal is None:
             raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
-        if not as_json:
+        if not wants_json():
             text = change_text(proposal.change)
             click.echo(f"Proposal {number} by {proposal.proposer}: {text}", err=True)
             # Print the plan's hash: two join files may have the same names but different keys.
@@ -88,16 +86,15 @@ def vote(number: int, approve: bool | None, as_json: bool, connection: Connectio
             print_warnings(await removal_warnings(ledger, proposal.change))
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
-    _print_outcome(connection.run_up_to_date(work), as_json)
+    print_outcome(connection.run_up_to_date(work))
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium withdraw 1 --devnet D")
 @click.argument("number", type=click.IntRange(1))
-@json_option
 @connection_options
-def withdraw(number: int, as_json: bool, connection: Connection) -> None:
+def withdraw(number: int, connection: Connection) -> None:
     """Withdraws a proposal of your member."""
-    _print_outcome(_submit(connection, operations.withdraw(number)), as_json)
+    print_outcome(connection.submit(operations.withdraw(number)))
 
 
 @click.command(
@@ -107,24 +104,16 @@ def withdraw(number: int, as_json: bool, connection: Connection) -> None:
 @click.argument("node_id")
 @click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
 @click.option("--client-address", metavar="HOST:PORT", help="Where clients reach it.")
-@json_option
 @connection_options
 def update_node(
-    node_id: str,
-    peer_address: str | None,
-    client_address: str | None,
-    as_json: bool,
-    connection: Connection,
+    node_id: str, peer_address: str | None, client_address: str | None, connection: Connection
 ) -> None:
     """Changes the addresses of your member's node on the ledger."""
     operation = operations.update_node(
         node_id, peer_address=peer_address, client_address=client_address
     )
-    receipt = _submit(connection, operation)
-    if as_json:
-        print_json(receipt)
-    else:
-        click.echo(f"Changed the record of {node_id} in block {receipt.height}.")
+    receipt = connection.submit(operation)
+    print_answer(receipt, f"Changed the record of {node_id} in block {receipt.height}.")
 
 
 @click.command(
@@ -133,9 +122,8 @@ def update_node(
 )
 @click.argument("node_id")
 @click.argument("join_file", type=FILE)
-@json_option
 @connection_options
-def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Connection) -> None:
+def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
     """Replaces your member's node by the node of a join file.
 
     The old node's id and keys can never be used again. Make the join file with `consortium join
@@ -149,22 +137,18 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
             await ledger.consortium(allow_uncertified=True),
             await answering_nodes(ledger),
         )
-        if not as_json:
+        if not wants_json():
             print_basis(now)
-        for warning in replacement_warnings(
-            now.consortium, NodeId(node_id), joining.node_id, answering
-        ):
-            click.echo(f"Warning: {warning}", err=True)
+        print_warnings(
+            replacement_warnings(now.consortium, NodeId(node_id), joining.node_id, answering)
+        )
         endorsement = await ledger.endorse(
             node_id, joining.witness_key, successor_id=joining.node_id
         )
         return await ledger.submit(operations.replace_node(node_id, file.raw, endorsement))
 
     receipt = connection.signing_for(file.member.name).run_up_to_date(work)
-    if as_json:
-        print_json(receipt)
-    else:
-        click.echo(f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")
+    print_answer(receipt, f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")
 
 
 @click.command(
@@ -172,31 +156,13 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
     example="twinledger consortium bring-node join.json --profile recovered.toml",
 )
 @click.argument("join_file", type=FILE)
-@json_option
 @connection_options
-def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
+def bring_node(join_file: Path, connection: Connection) -> None:
     """Gives your member a node again, after a recovery left it without one.
 
     No vote is needed. Make the join file with `consortium join init --key`, so that it names
     your member's existing admin.
     """
     raw = read_join_file(join_file).raw
-    receipt = _submit(connection, operations.bring_node(raw))
-    if as_json:
-        print_json(receipt)
-    else:
-        click.echo(f"{receipt.events[0].subject} is on record in block {receipt.height}.")
-
-
-def _submit(connection: Connection, operation: Operation) -> TransactionReceipt:
-    async def work(ledger: Ledger) -> TransactionReceipt:
-        return await ledger.submit(operation)
-
-    return connection.run(work)
-
-
-def _print_outcome(receipt: TransactionReceipt, as_json: bool) -> None:
-    if as_json:
-        print_json(receipt)
-    else:
-        click.echo(receipt_text(receipt))
+    receipt = connection.submit(operations.bring_node(raw))
+    print_answer(receipt, f"{receipt.events[0].subject} is on record in block {receipt.height}.")

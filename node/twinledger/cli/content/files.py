@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.content.options import holder_options
+from twinledger.cli.content.arguments import holder_options
 from twinledger.cli.content.rendering import (
     problem_warnings,
     progress_bar,
@@ -23,15 +23,20 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import expected_version_option, json_option
-from twinledger.cli.shell.output import print_json, print_table, print_warnings, time_text
+from twinledger.cli.shell.options import expected_version_option, twin_argument
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_json,
+    print_table,
+    print_warnings,
+    time_text,
+    wants_json,
+)
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.json_form import record_to_json
-
-_TWIN = click.argument("twin_id", metavar="ID")
 
 
 @click.command(
@@ -41,7 +46,7 @@ twinledger twin attach pump-7 manual.pdf --for member:maintenance --devnet D
 twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("source", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--name", help="Its name in the twin, which every member sees. Default: its own.")
 @click.option("--type", "media_type", default="", help="Its media type. Default: by its suffix.")
@@ -49,7 +54,6 @@ twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
 @expected_version_option
 @also_sign_option
 @dry_run_option
-@json_option
 @connection_options
 def attach(
     *,
@@ -62,7 +66,6 @@ def attach(
     expected_version: int | None,
     also: tuple[Path, ...],
     dry_run: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Attaches a file to a twin, or a new version of it. Only its readers' nodes get it.
@@ -73,7 +76,7 @@ def attach(
     authors, public_name = authors_of(connection, also), _public_name(source, name)
 
     async def work(ledger: Ledger) -> None:
-        with progress_bar(as_json=as_json) as progress:
+        with progress_bar() as progress:
             put = await ledger.content.stage_file(
                 twin_id,
                 source,
@@ -88,7 +91,7 @@ def attach(
             )
         result = await submit_or_simulate(ledger, [put], authors, dry_run=dry_run)
         warnings = await put_warnings(ledger, twin_id, [put], readers)
-        print_result(result, warnings, as_json=as_json, notes=reader_lines([put]))
+        print_result(result, warnings, notes=reader_lines([put]))
 
     connection.run(work)
 
@@ -112,10 +115,9 @@ def _public_name(source: Path, name: str | None) -> str:
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin files pump-7 --devnet D")
-@_TWIN
-@json_option
+@twin_argument
 @connection_options
-def files(twin_id: str, as_json: bool, connection: Connection) -> None:
+def files(twin_id: str, connection: Connection) -> None:
     """Lists a twin's files. Only readers see their sizes and types."""
 
     async def work(ledger: Ledger) -> list[tuple[Content, OpenedContent]]:
@@ -124,7 +126,7 @@ def files(twin_id: str, as_json: bool, connection: Connection) -> None:
         return [(contents[each.path], each) for each in opened if each.path in contents]
 
     pairs = connection.run(work)
-    if as_json:
+    if wants_json():
         entries = [record_to_json(content, opened=opened) for content, opened in pairs]
         print_json({"twin": twin_id, "files": entries})
         return
@@ -152,7 +154,7 @@ twinledger twin fetch pump-7 manual.pdf --devnet D
 twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("name")
 @click.option(
     "--out",
@@ -168,16 +170,9 @@ twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
     help="The file that was attached in this version of the twin. Default: the newest.",
 )
 @click.option("--force", is_flag=True, help="Replace a file that exists.")
-@json_option
 @connection_options
 def fetch(
-    twin_id: str,
-    name: str,
-    out: str,
-    number: int | None,
-    force: bool,
-    as_json: bool,
-    connection: Connection,
+    twin_id: str, name: str, out: str, number: int | None, force: bool, connection: Connection
 ) -> None:
     """Fetches a twin's file, and checks it against the ledger.
 
@@ -192,7 +187,7 @@ def fetch(
 
     async def work(ledger: Ledger) -> OpenedContent:
         try:
-            with progress_bar(as_json=as_json) as progress:
+            with progress_bar() as progress:
                 return await ledger.content.fetch(
                     twin_id, name, destination, number=number or 0, progress=progress
                 )
@@ -203,7 +198,7 @@ def fetch(
             raise LedgerError(error.code, detail) from error
 
     opened = connection.run(work)
-    if as_json:
-        print_json(opened.to_json() | {"file": str(destination)})
-    else:
-        click.echo(f"Wrote {destination} ({size_text(opened.size)}), checked against the ledger.")
+    print_answer(
+        opened.to_json() | {"file": str(destination)},
+        f"Wrote {destination} ({size_text(opened.size)}), checked against the ledger.",
+    )

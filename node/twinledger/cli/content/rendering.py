@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Code, OpenedContent, Operation, Phase, Progress
 
@@ -72,9 +73,9 @@ def reader_lines(puts: Iterable[Operation]) -> list[str]:
 
 
 @contextmanager
-def progress_bar(*, as_json: bool) -> Iterator[Callable[[Progress], None] | None]:
+def progress_bar() -> Iterator[Callable[[Progress], None] | None]:
     """Displays a transfer's progress if standard error is a terminal; yields its callback."""
-    if as_json or not sys.stderr.isatty():
+    if wants_json() or not sys.stderr.isatty():
         yield None
         return
     from rich import console, progress  # slow to import

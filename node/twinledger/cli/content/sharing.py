@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.content.options import checked_readers
+from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
@@ -20,7 +20,7 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.options import twin_argument
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
@@ -30,7 +30,6 @@ _NOT_TAKEN_BACK: Final = (
     "and is asked to destroy its copies, but nobody can force it."
 )
 _LOOK_SECONDS: Final = 10.0
-_TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
@@ -40,7 +39,6 @@ def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
 
     @also_sign_option
     @dry_run_option
-    @json_option
     @connection_options
     @functools.wraps(command)
     def with_options(
@@ -55,7 +53,7 @@ def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
 @click.command(
     cls=ExampledCommand, example="twinledger twin share pump-7 price member:regulator --devnet D"
 )
-@_TWIN
+@twin_argument
 @_NAME
 @_READERS
 @_changes_content
@@ -64,7 +62,6 @@ def share(
     name: str,
     readers: tuple[str, ...],
     sending: dict[str, Any],
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Adds readers to the private properties and files at or below NAME.
@@ -79,7 +76,7 @@ def share(
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
         shared = f"Shared {', '.join(map(content_name, paths))}."
         notes = [shared, f"To see it arrive: {_await_step(name)}"]
-        print_result(result, warnings, as_json=as_json, notes=notes)
+        print_result(result, warnings, notes=notes)
 
     connection.run(work)
 
@@ -87,7 +84,7 @@ def share(
 @click.command(
     cls=ExampledCommand, example="twinledger twin unshare pump-7 price member:regulator --devnet D"
 )
-@_TWIN
+@twin_argument
 @_NAME
 @_READERS
 @_changes_content
@@ -96,7 +93,6 @@ def unshare(
     name: str,
     readers: tuple[str, ...],
     sending: dict[str, Any],
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Removes readers from the private properties and files at or below NAME.
@@ -108,7 +104,7 @@ def unshare(
         lambda ledger: ledger.content.unshare(twin_id, name, checked_readers(readers), **sending)
     )
     notes = [f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, [_NOT_TAKEN_BACK], as_json=as_json, notes=notes)
+    print_result(result, [_NOT_TAKEN_BACK], notes=notes)
 
 
 @click.command(
@@ -118,7 +114,7 @@ twinledger twin erase patient-3 vitals --devnet D
 twinledger twin erase patient-3 --all --yes --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("name", default="")
 @click.option("--all", "everything", is_flag=True, help="Erase all of the twin's, without a NAME.")
 @click.option("--yes", is_flag=True, help="Do not ask first.")
@@ -129,7 +125,6 @@ def erase(
     everything: bool,
     yes: bool,
     sending: dict[str, Any],
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Erases every version of the private properties and files at or below NAME, for good.
@@ -158,7 +153,7 @@ def erase(
     )
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, warnings, as_json=as_json, notes=notes)
+    print_result(result, warnings, notes=notes)
 
 
 def _unerasable_warnings(twin: Twin, name: str) -> list[str]:

@@ -9,8 +9,8 @@ from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, print_table, spinner, time_text
+from twinledger.cli.shell.options import twin_argument
+from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
 from twinledger.client import ContentStatus, HolderState, HolderStatus, Ledger
 
 _STATES: Final = {
@@ -37,7 +37,7 @@ twinledger content status pump-7 --devnet D
 twinledger content status patient-3 vitals --wait --within 10m --devnet D
 """
 )
-@click.argument("twin_id", metavar="TWIN")
+@twin_argument
 @click.argument("name", default="")
 @click.option(
     "--wait",
@@ -54,11 +54,8 @@ twinledger content status patient-3 vitals --wait --within 10m --devnet D
     metavar="DURATION",
     help="How long --wait waits, such as 30s, 10m or 2h.",
 )
-@json_option
 @connection_options
-def status(
-    twin_id: str, name: str, wait: bool, seconds: int, as_json: bool, connection: Connection
-) -> None:
+def status(twin_id: str, name: str, wait: bool, seconds: int, connection: Connection) -> None:
     """Asks each holder whether it has the content at or below NAME, or has destroyed it.
 
     Each answer is signed by the holder's node, and the signatures are checked.
@@ -72,7 +69,7 @@ def status(
 
     statuses = connection.run_up_to_date(work)
     settled = all(each.settled for each in statuses)
-    if as_json:
+    if wants_json():
         print_json({"twin": twin_id, "settled": settled, "contents": statuses})
     elif not statuses:
         click.echo(f"{twin_id} has no private properties or files that this identity may see.")

@@ -14,8 +14,8 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import DIRECTORY, json_option
-from twinledger.cli.shell.output import print_json, print_json_line, print_table
+from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.output import print_json, print_json_line, print_table, wants_json
 from twinledger.demos import STORIES
 from twinledger.ledger.catalogue.steps import Step
 
@@ -40,25 +40,22 @@ twinledger demo water --dir water-demo
     default=None,
     help="End in the web explorer, and run until Ctrl-C. [default: on a terminal]",
 )
-@json_option
-def demo(
-    story: str | None, short: bool, folder: Path | None, explore: bool | None, as_json: bool
-) -> None:
+def demo(story: str | None, short: bool, folder: Path | None, explore: bool | None) -> None:
     """Plays a story on real or published data; without a name it lists the stories.
 
     It starts one node for each company of the story on this machine. At the end it prints figures
     that it has counted on the ledger, and exits 0 only if each is what the input says it must be.
     """
     if story is None:
-        if as_json:
+        if wants_json():
             print_json([{"name": name, "summary": line} for name, line in STORIES.items()])
         else:
             print_table(["story", "what happens"], list(STORIES.items()))
         return
     if explore is None:
-        explore = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
+        explore = sys.stdin.isatty() and sys.stdout.isatty() and not wants_json()
     with _interrupted_when_told_to_end():
-        failures = _play(story, folder, short=short, explore=explore, as_json=as_json)
+        failures = _play(story, folder, short=short, explore=explore)
     for failure in failures:
         click.echo(f"The story failed: {failure}.", err=True)
     if failures:
@@ -86,7 +83,7 @@ def _interrupted_when_told_to_end() -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: bool) -> list[str]:
+def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[str]:
     """Plays a story and returns its failures. The data of one that failed is always kept."""
     from twinledger.demos.runner import ending_json, load_story, played, print_ending
 
@@ -95,8 +92,11 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool, as_json: 
     folder = kept or Path(tempfile.mkdtemp(prefix=f"twinledger-{name}-"))
     keep = True
     try:
-        with played(story, folder, short=short, quiet=as_json, explore=explore) as (devnet, ending):
-            if as_json:
+        with played(story, folder, short=short, quiet=wants_json(), explore=explore) as (
+            devnet,
+            ending,
+        ):
+            if wants_json():
                 print_json_line(ending_json(ending))
             else:
                 print_ending(ending)

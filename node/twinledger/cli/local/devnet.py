@@ -13,8 +13,8 @@ from rich.table import Table
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY, json_option
-from twinledger.cli.shell.output import print_json, print_table, spinner
+from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.output import print_answer, print_json, print_table, spinner, wants_json
 from twinledger.devnet.control import (
     READY_SECONDS,
     Devnet,
@@ -90,10 +90,7 @@ def devnet() -> None:
     envvar=MIRROR_VARIABLE,
     help=f"Start a mirror, which serves the web explorer. [environment: {MIRROR_VARIABLE}]",
 )
-@json_option
-def up(
-    nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool, as_json: bool
-) -> None:
+def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
     It prints the address at which a browser shows the ledger. Without --detach it shows a live
@@ -115,9 +112,9 @@ def up(
         _print_stopped(take_down(folder))
         raise
     # Print the table once to a pipe or file, where a live table would write control characters.
-    live = not detach and not as_json and sys.stdout.isatty()
+    live = not detach and not wants_json() and sys.stdout.isatty()
     if not live:
-        _print(net, views, as_json)
+        _print(net, views)
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
 
@@ -156,18 +153,16 @@ def _show_until_interrupted(folder: Path, *, live: bool) -> None:
 
 @devnet.command(example="twinledger devnet status --dir D --json")
 @_DIR
-@json_option
-def status(folder: Path, as_json: bool) -> None:
+def status(folder: Path) -> None:
     """Shows the status of every node."""
     net, views = _up_to_date(folder)
-    _print(net, views, as_json)
+    _print(net, views)
 
 
 @devnet.command(example="twinledger devnet add plant --dir D")
 @click.argument("node_folder", type=DIRECTORY)
 @_DIR
-@json_option
-def add(node_folder: Path, folder: Path, as_json: bool) -> None:
+def add(node_folder: Path, folder: Path) -> None:
     """Makes a node that `node init` made part of the devnet, and starts it.
 
     For the node of a member that joined, or one that replaces another. A node that already runs
@@ -178,17 +173,13 @@ def add(node_folder: Path, folder: Path, as_json: bool) -> None:
     if net.process(node).pid is None:
         with spinner(f"Starting {node.name} ..."):
             asyncio.run(net.restart(node.name))
-    if as_json:
-        print_json({"added": node.name})
-    else:
-        click.echo(f"{node.name} runs as part of the devnet.")
+    print_answer({"added": node.name}, f"{node.name} runs as part of the devnet.")
 
 
 @devnet.command(example="twinledger devnet kill leader --dir D")
 @click.argument("name", metavar="NODE|leader")
 @_DIR
-@json_option
-def kill(name: str, folder: Path, as_json: bool) -> None:
+def kill(name: str, folder: Path) -> None:
     """Ends a node at once, as a crash would.
 
     Name the node, or say `leader` for the one that currently puts changes in order.
@@ -196,7 +187,7 @@ def kill(name: str, folder: Path, as_json: bool) -> None:
     update_folder(folder)  # a node that was started by hand is found only while it runs
     net = Devnet.open(folder)
     node = asyncio.run(net.kill(name))
-    if as_json:
+    if wants_json():
         print_json({"killed": node.name})
     elif node in net.layout.retired:
         click.echo(f"Killed {node.name}, which is retired.")
@@ -216,8 +207,7 @@ twinledger devnet restart --rolling --dir D
     "--rolling", is_flag=True, help="All nodes, one by one, each after it has finished its work."
 )
 @_DIR
-@json_option
-def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> None:
+def restart(name: str | None, rolling: bool, folder: Path) -> None:
     """Starts a node again on the same ports; stops it first if it is running.
 
     With --rolling no client's request fails: see `node drain`. It stops at the first node that does
@@ -232,24 +222,20 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
         else:
             restarted = [node.name for node in asyncio.run(net.rolling_restart())]
         _up_to_date(folder)
-    if as_json:
-        print_json({"restarted": restarted})
-    else:
-        click.echo(f"Restarted {', '.join(restarted)}.")
+    print_answer({"restarted": restarted}, f"Restarted {', '.join(restarted)}.")
 
 
 @devnet.command(example="twinledger devnet down --dir D")
 @_DIR
-@json_option
-def down(folder: Path, as_json: bool) -> None:
+def down(folder: Path) -> None:
     """Stops every node and the mirror; their data stays for the next `devnet up`."""
     try:
         report = take_down(folder)
     except LedgerError:
-        if not as_json:
+        if not wants_json():
             _print_other_devnets()
         raise
-    if as_json:
+    if wants_json():
         print_json({"stopped": report.stopped, "killed": report.killed})
     else:
         _print_stopped(report)
@@ -289,9 +275,9 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
-def _print(net: Devnet, views: list[NodeView], as_json: bool) -> None:
+def _print(net: Devnet, views: list[NodeView]) -> None:
     layout = net.layout
-    if as_json:
+    if wants_json():
         print_json(to_json(layout, views) | {"mirror": net.mirror.url()})
         return
     click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")

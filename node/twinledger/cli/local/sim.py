@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterator
 import click
 
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json_line
+from twinledger.cli.shell.output import print_json_line, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.simulation import InvariantBroken, Result, run
 
@@ -46,8 +45,7 @@ twinledger sim --seed 1 --minutes 5 --json
     type=click.FloatRange(min=0, min_open=True),
     help="Continue with the following seeds for this long.",
 )
-@json_option
-def sim(seed: int, nodes: int, events: int, minutes: float | None, as_json: bool) -> None:
+def sim(seed: int, nodes: int, events: int, minutes: float | None) -> None:
     """Tests how nodes reach agreement, in a simulation full of faults.
 
     Simulated nodes crash, lose messages and suffer disk faults. A seed, any number, determines the
@@ -56,7 +54,7 @@ def sim(seed: int, nodes: int, events: int, minutes: float | None, as_json: bool
     """
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)
-        if as_json:
+        if wants_json():
             print_json_line(result)
         else:
             click.echo(result.line())

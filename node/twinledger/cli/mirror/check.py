@@ -10,8 +10,7 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, print_table, spinner
+from twinledger.cli.shell.output import print_json, print_table, spinner, wants_json
 from twinledger.client import proofs
 from twinledger.consortium.witnesses import member_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -45,8 +44,7 @@ class _Checked:
     is_flag=True,
     help="Remove what is damaged, so that the mirror copies it again. It must be stopped.",
 )
-@json_option
-def check_mirror(connection: Connection, files: Files, repair: bool, as_json: bool) -> None:
+def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
     """Checks every table of a mirror against a block that the members signed.
 
     It compares the raw records and every stored transaction with that block, and derives all other
@@ -63,8 +61,8 @@ def check_mirror(connection: Connection, files: Files, repair: bool, as_json: bo
         else:
             checked, removed = _check(database, connection), None
     report = checked.report
-    if as_json:
-        print_json(_as_json(checked, removed))
+    if wants_json():
+        print_json(_report_json(checked, removed))
     else:
         _print(checked, removed)
     if report.finding_count and not repair:
@@ -125,7 +123,7 @@ def _repair(writer: Writer, report: Report, connection: Connection) -> str | Non
     return "everything"
 
 
-def _as_json(checked: _Checked, removed: str | None) -> Any:
+def _report_json(checked: _Checked, removed: str | None) -> Any:
     return record_to_json(
         checked.report,
         without=("position",),

@@ -10,8 +10,8 @@ import click
 
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.mirror.web import logins
 from twinledger.mirror.web.settings import LOGINS_FILE
 
@@ -54,8 +54,7 @@ twinledger mirror login add grafana utility/dashboard --generate
 @click.option("--generate", is_flag=True, help="Make up a password, and print it this once.")
 @click.option("--replace", is_flag=True, help="Change a login that exists; its sessions end.")
 @_file_options
-@json_option
-def add(name: str, identity: str, generate: bool, replace: bool, path: Path, as_json: bool) -> None:
+def add(name: str, identity: str, generate: bool, replace: bool, path: Path) -> None:
     """Adds the login NAME, which sees what the identity MEMBER/NAME may read.
 
     It asks for a password of at least 12 characters, or without a terminal takes the first line of
@@ -65,16 +64,15 @@ def add(name: str, identity: str, generate: bool, replace: bool, path: Path, as_
     password = logins.generate_password() if generate else _given_password(name)
     logins.add(path, name, identity, password, replace=replace)
     fields = {"name": name, "identity": identity, "file": str(path)}
-    _print(fields | {"password": password} if generate else fields, as_json)
+    _print(fields | {"password": password} if generate else fields)
 
 
 @login.command("list", cls=ExampledCommand, example="twinledger mirror login list")
 @_file_options
-@json_option
-def list_logins(path: Path, as_json: bool) -> None:
+def list_logins(path: Path) -> None:
     """Lists the logins, and the identity that each stands for."""
     rows = [(each.name, each.identity) for each in logins.read(path).values()]
-    if as_json:
+    if wants_json():
         print_json([{"name": name, "identity": identity} for name, identity in rows])
     elif rows:
         print_table(["name", "identity"], rows)
@@ -85,10 +83,9 @@ def list_logins(path: Path, as_json: bool) -> None:
 @login.command(cls=ExampledCommand, example="twinledger mirror login remove ana")
 @click.argument("name")
 @_file_options
-@json_option
-def remove(name: str, path: Path, as_json: bool) -> None:
+def remove(name: str, path: Path) -> None:
     """Removes a login. Its sessions, open pages and streams end."""
-    _print({"removed": name, "identity": logins.remove(path, name).identity}, as_json)
+    _print({"removed": name, "identity": logins.remove(path, name).identity})
 
 
 def _given_password(name: str) -> str:
@@ -101,8 +98,8 @@ def _given_password(name: str) -> str:
         raise click.UsageError("the password on standard input is not UTF-8") from None
 
 
-def _print(fields: dict[str, str], as_json: bool) -> None:
-    if as_json:
+def _print(fields: dict[str, str]) -> None:
+    if wants_json():
         print_json(fields)
     else:
         print_fields(fields.items())

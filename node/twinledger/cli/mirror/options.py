@@ -30,15 +30,12 @@ class Files:
     database: str
 
 
-def folder_option(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Adds `--dir`; the command gets `folder`."""
-    option = click.option(
-        "--dir",
-        "folder",
-        type=DIRECTORY,
-        help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
-    )
-    return option(command)
+folder_option = click.option(
+    "--dir",
+    "folder",
+    type=DIRECTORY,
+    help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
+)
 
 
 def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:

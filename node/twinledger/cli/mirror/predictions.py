@@ -9,8 +9,14 @@ from twinledger.cli.mirror.asking import mirror_answers
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_warnings
+from twinledger.cli.shell.options import twin_argument
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_fields,
+    print_json,
+    print_warnings,
+    wants_json,
+)
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.predictions import questions
 from twinledger.mirror.predictions.answers import Scorecard
@@ -34,17 +40,15 @@ def prediction() -> None:
 @prediction.command(
     "list", cls=ExampledCommand, example="twinledger prediction list tank-1 --devnet D"
 )
-@click.argument("twin_id", metavar="TWIN")
+@twin_argument
 @mirror_options
-@json_option
-def list_predictors(twin_id: str, connection: Connection, files: Files, as_json: bool) -> None:
+def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     """Lists the twins that hold predictions about a twin."""
     with mirror_answers(connection, files) as ask:
         answer = ask(questions.predictors, twin_id)
-    if as_json:
-        print_json(answer)
-    else:
-        click.echo("\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read.")
+    print_answer(
+        answer, "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
+    )
 
 
 @prediction.command(
@@ -60,15 +64,14 @@ def list_predictors(twin_id: str, connection: Connection, files: Files, as_json:
     help="Score only so many of the newest predictions.",
 )
 @mirror_options
-@json_option
-def score(predictor: str, limit: int, connection: Connection, files: Files, as_json: bool) -> None:
+def score(predictor: str, limit: int, connection: Connection, files: Files) -> None:
     """Shows how well a predictor has done.
 
     Only outcomes that reached the ledger after their prediction count; the others are hindsight.
     """
     with mirror_answers(connection, files) as ask:
         card = ask(questions.score, predictor, limit=limit)
-    if as_json:
+    if wants_json():
         print_json(card)
         return
     print_fields([*_sources(card), *(_figures(card) if card.readable else ())])

@@ -13,7 +13,9 @@ from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Setting
 from twinledger.node.logs import configure_logs
 
 
-@click.command(cls=ExampledCommand, example="twinledger mirror run --profile auditor.toml")
+@click.command(
+    cls=ExampledCommand, example="twinledger mirror run --profile auditor.toml", json=False
+)
 @mirror_options
 @click.option(
     "--listen",

@@ -9,8 +9,13 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_warnings, time_text
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_warnings,
+    time_text,
+    wants_json,
+)
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
@@ -38,8 +43,7 @@ class Status:
 
 @click.command(cls=ExampledCommand, example="twinledger mirror status --profile auditor.toml")
 @mirror_options
-@json_option
-def status(connection: Connection, files: Files, as_json: bool) -> None:
+def status(connection: Connection, files: Files) -> None:
     """Shows a mirror's address, how far it has come, and what holds it up.
 
     It also works while the mirror, its database or its node is down.
@@ -51,7 +55,7 @@ def status(connection: Connection, files: Files, as_json: bool) -> None:
             report.warnings += [running.error] if running.error else []
         _add_database(report, database, connection.target.trusted.chain_id)
     _add_ledger(report, connection)
-    if as_json:
+    if wants_json():
         print_json(report)
     else:
         _print(report)

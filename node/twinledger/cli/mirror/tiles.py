@@ -7,8 +7,7 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger
 from twinledger.client.connection.read_tokens import bearer_token
 from twinledger.ledger.errors import Code, LedgerError
@@ -25,9 +24,8 @@ twinledger mirror tiles-token utility-1 --profile auditor.toml
 """,
 )
 @click.argument("node_id", metavar="NODE")
-@json_option
 @connection_options
-def tiles_token(node_id: str, as_json: bool, connection: Connection) -> None:
+def tiles_token(node_id: str, connection: Connection) -> None:
     """Prints a short-lived pass (token) for reading the ledger's log from a mirror.
 
     Outside monitoring programs read that log to check that the ledger only ever grows
@@ -45,7 +43,7 @@ def tiles_token(node_id: str, as_json: bool, connection: Connection) -> None:
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {', '.join(known)}")
     now_us = time.time_ns() // 1000
     token = bearer_token(identity, trusted.chain_id, node_id, TILES_METHOD, now_us)
-    if not as_json:
+    if not wants_json():
         click.echo(token)
         return
     origin, log_key = connection.run(partial(_log, node_id))

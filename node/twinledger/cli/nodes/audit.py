@@ -11,8 +11,8 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner
+from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner, wants_json
 from twinledger.ledger.json_form import record_to_json
 
 if TYPE_CHECKING:
@@ -39,11 +39,8 @@ _SCRATCH = click.option(
     "[default: node.toml beside DATA_DIR, if it names that folder]",
 )
 @_SCRATCH
-@json_option
 @click.pass_context
-def audit(
-    ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path | None, as_json: bool
-) -> None:
+def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path | None) -> None:
     """Checks a stopped node's data by replaying the ledger from its beginning.
 
     DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if every record
@@ -57,7 +54,7 @@ def audit(
     with storage_errors(), _progress() as progress:
         settings = settings_of(data_dir.resolve(), config)
         report = audit_folder(data_dir, scratch=scratch, progress=progress, settings=settings)
-    if as_json:
+    if wants_json():
         print_json(_report_json(report))
     else:
         _print_report(report)
@@ -67,9 +64,8 @@ def audit(
 @click.command(cls=ExampledCommand, example="twinledger node drill node/data")
 @click.argument("data_dir", type=DIRECTORY)
 @_SCRATCH
-@json_option
 @click.pass_context
-def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
+def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
     """Shows that damage is noticed, by damaging copies of a stopped node's folder.
 
     One record and one file of each kind is lost or gets a changed byte, and the output says which
@@ -80,7 +76,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
 
     with storage_errors(), spinner("damaging copies"):
         exercises = list(drill_folder(data_dir, scratch=scratch))
-    if as_json:
+    if wants_json():
         print_json([_exercise_json(exercise) for exercise in exercises])
     else:
         print_table(("DAMAGED", "HOW", "FOUND BY", "CODE", "MESSAGE"), map(_row, exercises))

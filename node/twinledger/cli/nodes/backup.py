@@ -8,8 +8,8 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.output import print_answer, print_json, wants_json
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
 
@@ -26,14 +26,12 @@ twinledger node backup --node utility-1 --profile admin.toml backup
 @click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its trial ledger.")
 @click.option("--profile", type=FILE, help="With --node: the profile that names it.")
 @click.option("--key", type=FILE, help="With --node: call as the identity of this key file.")
-@json_option
 def backup(
     paths: tuple[Path, ...],
     name: str | None,
     devnet: Path | None,
     profile: Path | None,
     key: Path | None,
-    as_json: bool,
 ) -> None:
     """Backs up a node's copy of the ledger, or extends an earlier backup.
 
@@ -55,10 +53,7 @@ def backup(
         else:
             trusted = find_target(devnet, None, profile).trusted
             height = back_up_running(name, trusted, find_caller(devnet, profile, key), out)
-    if as_json:
-        print_json({"backup": out, "height": height})
-    else:
-        click.echo(f"{out} holds the chain up to height {height}.")
+    print_answer({"backup": out, "height": height}, f"{out} holds the chain up to height {height}.")
 
 
 @click.command(
@@ -68,8 +63,7 @@ def backup(
 @click.argument("source", metavar="BACKUP", type=DIRECTORY)
 @click.option("--id", "node_id", required=True, help="A new id: not one that was ever used.")
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The data folder to make.")
-@json_option
-def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
+def restore(source: Path, node_id: str, folder: Path) -> None:
     """Makes a new node's data folder from a backup.
 
     The folder can be audited at once. Its node may not vote or sign, whatever keys it has, until
@@ -79,7 +73,7 @@ def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
 
     with storage_errors():
         height = restore_backup(source, folder, NodeId(node_id))
-    if as_json:
+    if wants_json():
         print_json({"data_dir": folder, "node_id": node_id, "height": height})
     else:
         audit = next_command(Step.AUDIT, data_folder=folder)

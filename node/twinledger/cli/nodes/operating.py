@@ -12,8 +12,8 @@ import click
 from twinledger.cli.shell.connection import find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
-from twinledger.cli.shell.output import print_json, print_table
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
+from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.credentials.profile import Profile
@@ -21,7 +21,6 @@ from twinledger.devnet.layout import DEFAULT_IDENTITY
 from twinledger.ledger import names
 from twinledger.maintenance.node_status import shut_out_by_others
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 Result = TypeVar("Result")
 
 
@@ -108,9 +107,8 @@ twinledger node transfer-leadership --node sensors-1 --call --profile operator.t
 )
 @click.option("--to", metavar="NODE_ID", help="The next leader. [default: the most up to date]")
 @click.option("--call", is_flag=True, help="On a node that does not lead: ask for another leader.")
-@json_option
 @_operated_options
-def transfer_leadership(to: str | None, call: bool, as_json: bool, operated: Operated) -> None:
+def transfer_leadership(to: str | None, call: bool, operated: Operated) -> None:
     """Makes another node the leader, the one that puts changes in order.
 
     It waits until that node leads, and requires an admin or operator of the node's own member. With
@@ -122,10 +120,10 @@ def transfer_leadership(to: str | None, call: bool, as_json: bool, operated: Ope
     done = operated.run(
         lambda node: node.call_for_another_leader() if call else node.transfer_leadership(to)
     )
-    if as_json:
-        print_json({"leader_id": done.leader_id, "term": done.term})
-    else:
-        click.echo(f"{done.leader_id} leads term {done.term}.")
+    print_answer(
+        {"leader_id": done.leader_id, "term": done.term},
+        f"{done.leader_id} leads term {done.term}.",
+    )
 
 
 @click.command(
@@ -136,16 +134,15 @@ twinledger node drain --node utility-1 --undo --profile operator.toml
 """,
 )
 @click.option("--undo", is_flag=True, help="Accept writes again instead.")
-@json_option
 @_operated_options
-def drain(undo: bool, as_json: bool, operated: Operated) -> None:
+def drain(undo: bool, operated: Operated) -> None:
     """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
     Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
     the node goes on preparing. A restart or --undo puts it back into service.
     """
     operated.run(lambda node: node.take_writes() if undo else node.drain())
-    if as_json:
+    if wants_json():
         print_json({"draining": not undo, "safe_to_stop": not undo})
     elif undo:
         click.echo(f"{operated.name} takes writes.")
@@ -165,11 +162,8 @@ twinledger node shut-out regulator --undo --node utility-1 --profile operator.to
 @click.argument("member")
 @click.option("--undo", is_flag=True, help="Reconnect to its nodes instead.")
 @click.option("--config", type=FILE, help="The node's node.toml; works while it is down.")
-@json_option
 @partial(_operated_options, required=False)
-def shut_out(
-    member: str, undo: bool, config: Path | None, as_json: bool, operated: Operated | None
-) -> None:
+def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | None) -> None:
     """Cuts one node off from a member's nodes, at once and without using the ledger.
 
     Use it when a member's node keeps the others from recording changes: each of them shuts it out,
@@ -189,7 +183,7 @@ def shut_out(
         node, done = _write(config, names.member(member), undo=undo)
     else:
         raise click.UsageError("name the node by --config or by --node")
-    if as_json:
+    if wants_json():
         fields = {"shut_out": done.members, "warnings": done.warnings, "others": others}
         print_json({"node": node, **fields})
         return

@@ -7,8 +7,8 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import FILE, valid_days_option
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.node_keys import LOG, WITNESS
@@ -39,14 +39,7 @@ twinledger node rotate-key --config node/node.toml --profile admin.toml --witnes
     is_flag=True,
     help="Replace the log key, with which the node signs the log that it serves over HTTP.",
 )
-@click.option(
-    "--valid-days",
-    type=click.IntRange(1, 36_500),
-    default=730,
-    show_default=True,
-    help="How long the certificate is valid from now on.",
-)
-@json_option
+@valid_days_option
 @connection_options
 def rotate_key(
     config: Path,
@@ -55,7 +48,6 @@ def rotate_key(
     witness: bool,
     log: bool,
     valid_days: int,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Gives a running node a new TLS key and certificate, or new signing keys.
@@ -78,7 +70,7 @@ def rotate_key(
     if witness or log:
         names = [WITNESS] * witness + [LOG] * log
         rotation = key_rotation.rotate_signing(settings, signing, ask_passphrase, names)
-        _print_signing_keys(rotation, settings.node.id, as_json)
+        _print_signing_keys(rotation, settings.node.id)
         return
     if renew:
         done = key_rotation.renew(settings, signing, valid_days=valid_days)
@@ -86,13 +78,13 @@ def rotate_key(
         done = key_rotation.rotate(
             settings, signing, ask_passphrase, valid_days=valid_days, drop_old=drop_old
         )
-    if as_json:
+    if wants_json():
         print_json(
             {
                 "node_id": settings.node.id,
                 "certificate": fingerprint(done.certificate),
                 "height": done.height,
-                "shown": done.presented,
+                "in_use": done.presented,
             }
         )
         return
@@ -103,15 +95,15 @@ def rotate_key(
         click.echo("The node does not answer; it takes the new key into use when it runs again.")
 
 
-def _print_signing_keys(done: "SigningRotation", node_id: str, as_json: bool) -> None:
-    if as_json:
+def _print_signing_keys(done: "SigningRotation", node_id: str) -> None:
+    if wants_json():
         keys = {name.removesuffix(".key"): key.hex() for name, key in done.keys.items()}
         print_json(
             {
                 "node_id": node_id,
                 "keys": keys,
                 "height": done.height,
-                "taken": done.in_use,
+                "in_use": done.in_use,
             }
         )
         return

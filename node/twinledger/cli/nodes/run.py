@@ -6,8 +6,8 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.ledger.catalogue.steps import Step
 
@@ -24,17 +24,7 @@ from twinledger.ledger.catalogue.steps import Step
 @click.option(
     "--join", type=FILE, help="The node's join file, if it is not one of the founding nodes."
 )
-@click.option(
-    "--listen-client",
-    metavar="HOST:PORT",
-    help="Listen here instead of at the address in the genesis file.",
-)
-@click.option(
-    "--listen-peer",
-    metavar="HOST:PORT",
-    help="Listen here instead of at the address in the genesis file.",
-)
-@json_option
+@listen_options
 def init(
     node_id: str,
     genesis: Path,
@@ -42,7 +32,6 @@ def init(
     join: Path | None,
     listen_client: str | None,
     listen_peer: str | None,
-    as_json: bool,
 ) -> None:
     """Sets up a node's folder: node.toml, genesis.json and an empty data folder.
 
@@ -52,7 +41,7 @@ def init(
     from twinledger.maintenance.node_folder import make_node_folder
 
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
-    if as_json:
+    if wants_json():
         print_json({"config": config, "node_id": node_id})
     elif join is None:
         click.echo(f"Made {config}. Next: {next_command(Step.RUN_NODE, node_toml=config)}")
@@ -66,7 +55,9 @@ def init(
         click.echo(f"Next: {start}")
 
 
-@click.command(cls=ExampledCommand, example="twinledger node run --config node/node.toml")
+@click.command(
+    cls=ExampledCommand, example="twinledger node run --config node/node.toml", json=False
+)
 @click.option("--config", type=FILE, required=True, help="The node's settings file, node.toml.")
 @click.option(
     "--peers",

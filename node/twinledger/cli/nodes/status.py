@@ -11,8 +11,8 @@ import click
 from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
+from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import NodeStatus
 from twinledger.client.connection.nodes import endpoints_named, endpoints_of
 from twinledger.ledger.catalogue.steps import fill_in
@@ -36,7 +36,6 @@ twinledger node status --node utility-1 --profile profile.toml --json
 @click.option(
     "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
 )
-@json_option
 @click.pass_context
 def status(
     ctx: click.Context,
@@ -46,7 +45,6 @@ def status(
     profile: Path | None,
     key: Path | None,
     seconds: float,
-    as_json: bool,
 ) -> None:
     """Shows a node's status or, if it is down and --config is given, why it last stopped.
 
@@ -70,9 +68,9 @@ def status(
     except LedgerError as error:
         if config is None or error.code is not Code.CONNECTION_LOST:
             raise
-        _print_down(config, error, as_json)
+        _print_down(config, error)
         ctx.exit(1)
-    if as_json:
+    if wants_json():
         print_json({"running": True, **to_json(reported)})
     else:
         _print_status(reported)
@@ -100,9 +98,9 @@ def _last_exit(config: Path) -> dict[str, Any] | None:
     return asdict(last) | {"next_step": completed(last.next_step + commands)}
 
 
-def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
+def _print_down(config: Path, error: LedgerError) -> None:
     last = _last_exit(config)
-    if as_json:
+    if wants_json():
         print_json({"running": False, "last_exit": last})
         click.echo(json.dumps({"code": error.code, "message": error.message}), err=True)
         return

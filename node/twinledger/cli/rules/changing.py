@@ -16,8 +16,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, print_warnings
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json
 from twinledger.client import (
     AddedRule,
     InvalidRule,
@@ -54,15 +53,9 @@ twinledger rule add service.rule --accept --devnet D
 )
 @click.option("--accept", is_flag=True, help="Also bind your own company's twins by it.")
 @dry_run_option
-@json_option
 @connection_options
 def add(
-    file: Path,
-    offer_to: tuple[str, ...],
-    accept: bool,
-    dry_run: bool,
-    as_json: bool,
-    connection: Connection,
+    file: Path, offer_to: tuple[str, ...], accept: bool, dry_run: bool, connection: Connection
 ) -> None:
     """Checks a rule, and adds it as the next version of its name. Every identity can read it.
 
@@ -80,8 +73,8 @@ def add(
     try:
         outcome, advice, warnings = connection.run_up_to_date(work)
     except InvalidRule as invalid:
-        exit_with_problems(invalid.problems, file, as_json)
-    if as_json:
+        exit_with_problems(invalid.problems, file)
+    if wants_json():
         content = checked_json(outcome.checked)
         content["warnings"] += warnings
         facts = {"id": outcome.id, "added": outcome.added, "accepted": outcome.accepted}
@@ -133,9 +126,8 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 @click.command(cls=ExampledCommand, example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
 @dry_run_option
-@json_option
 @connection_options
-def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> None:
+def accept(name: str, dry_run: bool, connection: Connection) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
@@ -160,7 +152,7 @@ def accept(name: str, dry_run: bool, as_json: bool, connection: Connection) -> N
         return record, await _submit(ledger, operation, dry_run), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
-    if as_json:
+    if wants_json():
         print_json({"id": record.id, "text": record.text, "receipt": receipt, "warnings": warnings})
         return
     print_text_and_needs(record)
@@ -239,11 +231,8 @@ twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
     help="End all its versions so far, for every member and for good. Only for your own rules.",
 )
 @dry_run_option
-@json_option
 @connection_options
-def disable(
-    name: str, everywhere: bool, dry_run: bool, as_json: bool, connection: Connection
-) -> None:
+def disable(name: str, everywhere: bool, dry_run: bool, connection: Connection) -> None:
     """Frees your company's twins from a rule. What it has done so far stays.
 
     Without --everywhere you can accept it again later.
@@ -255,7 +244,7 @@ def disable(
         return rule, await _submit(ledger, operation, dry_run)
 
     rule, receipt = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json({"name": rule, "everywhere": everywhere, "receipt": receipt})
         return
     whom = "every member" if everywhere else f"the twins of {_member(connection)}"

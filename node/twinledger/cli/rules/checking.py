@@ -11,8 +11,8 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json, print_table
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.client import InvalidDocuments
 from twinledger.client.rules import read_rule_file
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
@@ -30,16 +30,14 @@ def _unless_offline(with_ledger: Callable[..., None]) -> Callable[..., None]:
     """Checks without a ledger if the options ask for it, so that none needs to be named."""
 
     @functools.wraps(with_ledger)
-    def either(
-        file: Path, models: tuple[Path, ...], offline: bool, as_json: bool, **options: Any
-    ) -> None:
+    def either(file: Path, models: tuple[Path, ...], offline: bool, **options: Any) -> None:
         try:
             if offline or models:
-                _print_checked(_check_offline(file, models), file, as_json)
+                _print_checked(_check_offline(file, models), file)
             else:
-                with_ledger(file=file, as_json=as_json, **options)
+                with_ledger(file=file, **options)
         except InvalidRule as invalid:
-            exit_with_problems(invalid.problems, file, as_json)
+            exit_with_problems(invalid.problems, file)
 
     return either
 
@@ -59,17 +57,16 @@ twinledger rule check service.rule --models machine.json
     help="Ask no ledger; take the models from this DTDL file or folder. May be repeated.",
 )
 @click.option("--offline", is_flag=True, help="Ask no ledger, for a rule that names no model.")
-@json_option
 @_unless_offline
 @connection_options
-def check(file: Path, as_json: bool, connection: Connection) -> None:
+def check(file: Path, connection: Connection) -> None:
     """Checks a rule against its model, and explains what it would do. Changes nothing.
 
     It prints the rule as the ledger would show it, and the type of each value. Exits 1 if there
     are problems.
     """
-    _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file, as_json)
-    if not as_json:
+    _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file)
+    if not wants_json():
         click.echo(f"To put it on the ledger: {next_command(Step.ADD_RULE, rule_file=file)}")
 
 
@@ -87,8 +84,8 @@ def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
     return checked
 
 
-def _print_checked(checked: Checked, file: Path, as_json: bool) -> None:
-    if as_json:
+def _print_checked(checked: Checked, file: Path) -> None:
+    if wants_json():
         print_json(checked_json(checked))
         return
     click.echo("\n".join([print_rule(checked.definition).rstrip(), "", *checked.explanation, ""]))
@@ -118,9 +115,9 @@ def print_rule_warnings(checked: Checked, file: Path) -> None:
         click.echo(f"Warning: {_with_excerpt(warning, file)}", err=True)
 
 
-def exit_with_problems(problems: Sequence[Problem], file: Path, as_json: bool) -> NoReturn:
+def exit_with_problems(problems: Sequence[Problem], file: Path) -> NoReturn:
     """Prints the problems of a rule's file and exits with 1."""
-    if as_json:
+    if wants_json():
         print_json({"problems": list(problems)})
     else:
         count = plural(len(problems), "problem", "problems")

@@ -7,8 +7,7 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import Ledger, RuleRecord
 from twinledger.client.rule_rights import needs_of
 from twinledger.ledger.untrusted import printable
@@ -17,16 +16,11 @@ from twinledger.v1.rule_pb2 import RuleDefinition
 
 
 @click.command("list", cls=ExampledCommand, example="twinledger rule list --devnet D")
-@json_option
 @connection_options
-def list_rules(as_json: bool, connection: Connection) -> None:
+def list_rules(connection: Connection) -> None:
     """Lists each rule's newest version, and the older ones that members have accepted."""
-
-    async def work(ledger: Ledger) -> list[RuleRecord]:
-        return [each async for each in ledger.rules.list()]
-
-    records = connection.run(work)
-    if as_json:
+    records = connection.collect(lambda ledger: ledger.rules.list())
+    if wants_json():
         print_json({"rules": records})
     elif records:
         rows = [(e.id, e.kind, scope_text(e.definition), _acceptors(e)) for e in records]
@@ -43,9 +37,8 @@ twinledger rule show maker/service@1 --devnet D
 """,
 )
 @click.argument("name", metavar="NAME[@VERSION]")
-@json_option
 @connection_options
-def show(name: str, as_json: bool, connection: Connection) -> None:
+def show(name: str, connection: Connection) -> None:
     """Shows a version of a rule, by default the newest: its text, its needs, and whom it binds.
 
     The text is printed from what the nodes execute, so it has none of the file's comments.
@@ -57,7 +50,7 @@ def show(name: str, as_json: bool, connection: Connection) -> None:
         return record, [each for each in listed if each.version != record.version]
 
     record, others = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json(record.to_json() | {"other_versions": others})
         return
     authors = printable(",".join(record.origin.authors))

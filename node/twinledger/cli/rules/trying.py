@@ -13,8 +13,8 @@ from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client.rules import read_rule_file
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading.paging import PAGE_MAX
@@ -68,7 +68,7 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     metavar="TIME",
     help="End before this time, by the same clock.",
 )
-@click.option("--twin", "twin_id", metavar="ID", help="Only this one of the model's twins.")
+@click.option("--twin", "twin_id", metavar="TWIN", help="Only this one of the model's twins.")
 @click.option(
     "--each-sample",
     is_flag=True,
@@ -83,10 +83,7 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     help="List at most so many outcomes; all are counted.",
 )
 @mirror_options
-@json_option
-def try_command(
-    file: Path, connection: Connection, files: Files, as_json: bool, **options: Any
-) -> None:
+def try_command(file: Path, connection: Connection, files: Files, **options: Any) -> None:
     """Shows when a rule would have acted in the past, and what it would have done.
 
     Name a file, or a version on the ledger, such as one that another member offers you. It reads
@@ -102,8 +99,8 @@ def try_command(
         try:
             trial = ask(**options)
         except InvalidRule as invalid:
-            exit_with_problems(invalid.problems, file, as_json)
-        if as_json:
+            exit_with_problems(invalid.problems, file)
+        if wants_json():
             print_json(trial)
             return
         _print(trial)

@@ -1,6 +1,6 @@
 """The parts that all commands share. This package defines no command itself.
 
-Read in this order: ``lazy_group`` (finding and running a command), ``examples`` (help texts),
+Read in this order: ``lazy_group`` (finding and running a command), ``examples`` (help, `--json`),
 ``failures`` (reporting errors), ``advice`` (printing next steps), ``options``, ``arguments`` and
 ``sample_files`` (parsing), ``connection`` and ``passphrases`` (nodes and keys), ``output`` and
 ``rendering`` (printing), ``dry_runs``, ``proving`` (writing proofs).

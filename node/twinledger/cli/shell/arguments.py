@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 import click
@@ -58,6 +58,18 @@ def amounts(texts: Iterable[str]) -> dict[str, float]:
         if isinstance(value, bool) or not isinstance(value, int | float):
             raise LedgerError(Code.WRONG_TYPE, f"{path} cannot grow by {value!r}")
         numbers[path] = value
+    return numbers
+
+
+def named_numbers(texts: Iterable[str], names: Collection[str]) -> dict[str, int]:
+    """Parses arguments of the form `NAME=N`, or raises BAD_REQUEST with the known names."""
+    numbers = {}
+    for text in texts:
+        name, _, number = text.partition("=")
+        if name not in names or not number.isdecimal():
+            detail = f"{text!r} is not NAME=NUMBER; the names are {', '.join(names)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        numbers[name] = int(number)
     return numbers
 
 

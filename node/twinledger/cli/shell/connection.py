@@ -5,7 +5,7 @@ import functools
 import os
 import shlex
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterable, Awaitable, Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -18,9 +18,17 @@ from twinledger.cli.shell.advice import (
     next_command,
     remember_identity,
 )
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, TransactionReceipt, connect
+from twinledger.client import (
+    Identity,
+    Ledger,
+    Operation,
+    OutcomeUnknown,
+    Profile,
+    TransactionReceipt,
+    connect,
+)
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import PROGRAM, Step
@@ -33,7 +41,6 @@ _UNCERTIFIED_WARNING: Final = (
 )
 _LEADER_SECONDS: Final = 2.0
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 Result = TypeVar("Result")
 
 
@@ -140,6 +147,18 @@ class Connection:
             _, views = asyncio.run(Devnet.open(self.target.devnet.path).look())
             update_folder(self.target.devnet.path, views)
         return result
+
+    def submit(self, operation: Operation) -> TransactionReceipt:
+        """Submits a transaction of one operation, and returns its receipt."""
+        return self.run(lambda ledger: ledger.submit(operation))
+
+    def collect(self, listing: Callable[[Ledger], AsyncIterable[Result]]) -> list[Result]:
+        """Returns all entries of a listing."""
+
+        async def work(ledger: Ledger) -> list[Result]:
+            return [each async for each in listing(ledger)]
+
+        return self.run(work)
 
     def _warn_uncertified(self, height: int) -> None:
         node = self.node or self._own_node() or self.target.trusted.nodes[0].node_id
@@ -270,11 +289,6 @@ def find_target(devnet: Path | None, identity: str | None, profile: Path | None)
     return Target(trusted, identity_of_key, file=profile)
 
 
-def _environment_names_a_target() -> bool:
-    """Returns whether the environment names a devnet or a profile."""
-    return any(_from_environment(name) for name in (DEVNET_VARIABLE, PROFILE_VARIABLE))
-
-
 def _from_environment(variable: str) -> Path | None:
     value = os.environ.get(variable)
     return Path(value) if value else None
@@ -290,17 +304,14 @@ def _of_devnet(folder: Path, identity: str | None) -> Target:
     )
 
 
-def also_sign_option(command: Command) -> Command:
-    """Adds the repeatable `--also-sign KEY`; the command gets the key files as `also`."""
-    option = click.option(
-        "--also-sign",
-        "also",
-        type=FILE,
-        multiple=True,
-        metavar="KEY",
-        help="Another identity's key file, which signs too.",
-    )
-    return option(command)
+also_sign_option = click.option(
+    "--also-sign",
+    "also",
+    type=FILE,
+    multiple=True,
+    metavar="KEY",
+    help="Another identity's key file, which signs too.",
+)
 
 
 def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity, ...]:
@@ -318,6 +329,6 @@ def find_caller(devnet: Path | None, profile: Path | None, key: Path | None) -> 
     """Returns the identity of `key`, else the target's; nodes answer only authenticated callers."""
     if key is not None:
         return Identity.load(key, ask_passphrase)
-    if devnet is None and profile is None and not _environment_names_a_target():
+    if not any((devnet, profile, *map(_from_environment, (DEVNET_VARIABLE, PROFILE_VARIABLE)))):
         return None
     return find_target(devnet, None, profile).identity

@@ -4,22 +4,17 @@ from collections.abc import Sequence
 
 import click
 
-from twinledger.cli.shell.options import Command
-from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.rendering import event_lines, print_differences
 from twinledger.client import Identity, Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 
-
-def dry_run_option(command: Command) -> Command:
-    """Adds `--dry-run`."""
-    option = click.option(
-        "--dry-run",
-        is_flag=True,
-        help="Change nothing; ask a node what would change, or why it would be refused.",
-    )
-    return option(command)
+dry_run_option = click.option(
+    "--dry-run",
+    is_flag=True,
+    help="Change nothing; ask a node what would change, or why it would be refused.",
+)
 
 
 async def submit_or_simulate(
@@ -32,16 +27,12 @@ async def submit_or_simulate(
 
 
 def print_result(
-    result: TransactionReceipt | Simulation,
-    warnings: Sequence[str],
-    *,
-    as_json: bool,
-    notes: Sequence[str] = (),
+    result: TransactionReceipt | Simulation, warnings: Sequence[str], *, notes: Sequence[str] = ()
 ) -> None:
     """Prints what a transaction did, or what it would do. `notes` follow a receipt for people."""
     if isinstance(result, Simulation):
-        print_simulation(result, warnings, as_json=as_json)
-    elif as_json:
+        print_simulation(result, warnings)
+    elif wants_json():
         print_json(result.to_json() | warnings_json(warnings))
     else:
         for line in event_lines(result):
@@ -52,9 +43,9 @@ def print_result(
         print_warnings(warnings)
 
 
-def print_simulation(simulation: Simulation, warnings: Sequence[str], *, as_json: bool) -> None:
+def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
     """Prints the effects that a transaction would have, and how each twin would differ."""
-    if as_json:
+    if wants_json():
         print_json(to_json(simulation) | warnings_json(warnings))
         return
     for line in event_lines(simulation.receipt):

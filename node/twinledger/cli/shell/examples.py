@@ -1,4 +1,4 @@
-"""Commands whose help ends with an example, which is printed verbatim."""
+"""What every command has: `--json`, and a help that ends with an example, printed verbatim."""
 
 from difflib import get_close_matches
 from typing import Any
@@ -6,19 +6,25 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import remember_options
+from twinledger.cli.shell.output import use_json
 
 
 class ExampledCommand(click.Command):
     """A command with an example."""
 
-    def __init__(self, *args: Any, example: str = "", **kwargs: Any) -> None:
-        """`example` is shown line by line, never wrapped."""
+    def __init__(self, *args: Any, example: str = "", json: bool = True, **kwargs: Any) -> None:
+        """`example` is shown line by line, never wrapped. Without `json` it has no `--json`."""
         super().__init__(*args, **kwargs)
         self.example = example
+        if json and not isinstance(self, click.Group):
+            text = "Print JSON; errors too, as one object on standard error."
+            self.params.append(click.Option(["--json"], is_flag=True, help=text))
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; any advice that it leads to carries its options."""
         remember_options(ctx)
+        if ctx.params.pop("json", False):
+            use_json()
         return super().invoke(ctx)
 
     def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:

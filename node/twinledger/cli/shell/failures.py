@@ -7,24 +7,13 @@ from contextlib import contextmanager
 import click
 
 from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.output import wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
-_JSON = "twinledger.cli.json"
 
-
-def use_json(ctx: click.Context) -> None:
-    """Switches this run's error output to JSON."""
-    ctx.meta[_JSON] = True
-
-
-def wants_json(ctx: click.Context) -> bool:
-    """Returns whether this run reports errors as JSON."""
-    return bool(ctx.meta.get(_JSON))
-
-
-def report(error: LedgerError, ctx: click.Context) -> None:
+def report(error: LedgerError) -> None:
     """Writes an error to standard error."""
-    if wants_json(ctx):
+    if wants_json():
         click.echo(json.dumps(error_json(error)), err=True)
     else:
         text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"

@@ -12,7 +12,8 @@ import click
 from click.shell_completion import CompletionItem
 
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.failures import report, use_json, wants_json
+from twinledger.cli.shell.failures import report
+from twinledger.cli.shell.output import use_json, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
 _OUTPUT_ERRORS: Final = {
@@ -98,21 +99,21 @@ class LazyGroup(ExampledGroup):
         if ctx.parent is not None:
             return self._invoke(ctx)
         if "--json" in ctx.args:
-            use_json(ctx)  # even if the command line cannot be parsed as far as that option
+            use_json()  # even if the command line cannot be parsed as far as that option
         try:
             return self._invoke(ctx)
         except LedgerError as error:
-            report(error, ctx)
+            report(error)
             ctx.exit(1)
         except click.UsageError as error:
-            if not wants_json(ctx):
+            if not wants_json():
                 raise
-            report(LedgerError(Code.BAD_REQUEST, error.format_message()), ctx)
+            report(LedgerError(Code.BAD_REQUEST, error.format_message()))
             ctx.exit(2)
         except OSError as error:
             if error.errno not in _OUTPUT_ERRORS:
                 raise
-            report(LedgerError(_OUTPUT_ERRORS[error.errno], f"output: {error.strerror}"), ctx)
+            report(LedgerError(_OUTPUT_ERRORS[error.errno], f"output: {error.strerror}"))
             ctx.exit(1)
 
     def _invoke(self, ctx: click.Context) -> Any:

@@ -7,8 +7,6 @@ from typing import Any, TypeVar
 
 import click
 
-from twinledger.cli.shell.failures import use_json
-
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 
@@ -32,38 +30,26 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
 
-def _note_json(ctx: click.Context, _parameter: click.Parameter, value: bool) -> bool:
-    if value:
-        use_json(ctx)
-    return value
+twin_argument = click.argument("twin_id", metavar="TWIN")
+full_option = click.option("--full", is_flag=True, help="Do not shorten long values.")
+expected_version_option = click.option(
+    "--expected-version",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help="Change the twin only if it still has this version; else fail with VERSION_MISMATCH.",
+)
+valid_days_option = click.option(
+    "--valid-days",
+    type=click.IntRange(1, 36_500),
+    default=730,
+    show_default=True,
+    help="How long the node's certificate is valid from now on.",
+)
 
 
-def json_option(command: Command) -> Command:
-    """Adds `--json`, which also turns errors into one JSON object on standard error."""
-    option = click.option(
-        "--json",
-        "as_json",
-        is_flag=True,
-        is_eager=True,
-        expose_value=True,
-        callback=_note_json,
-        help="Print JSON; errors too, as one object on standard error.",
-    )
-    return option(command)
-
-
-def full_option(command: Command) -> Command:
-    """Adds `--full`, for commands that shorten long values."""
-    option = click.option("--full", is_flag=True, help="Do not shorten long values.")
-    return option(command)
-
-
-def expected_version_option(command: Command) -> Command:
-    """Adds `--expected-version`, for compare-and-set."""
-    option = click.option(
-        "--expected-version",
-        type=click.IntRange(min=0),
-        metavar="N",
-        help="Change the twin only if it still has this version; else fail with VERSION_MISMATCH.",
-    )
-    return option(command)
+def listen_options(command: Command) -> Command:
+    """Adds `--listen-client` and `--listen-peer`, for commands that write a node's settings."""
+    for name in ("--listen-peer", "--listen-client"):
+        text = "Listen here instead of at the address that the members know."
+        command = click.option(name, metavar="HOST:PORT", help=text)(command)
+    return command

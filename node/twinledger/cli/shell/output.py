@@ -12,6 +12,25 @@ from twinledger.ledger.untrusted import printable
 from twinledger.proofs.checking import rendering
 
 COLUMN_WIDTH_MAX: Final = 80
+_JSON: Final = "twinledger.cli.json"
+
+
+def use_json() -> None:
+    """Makes the running command print JSON, also for errors."""
+    click.get_current_context().meta[_JSON] = True
+
+
+def wants_json() -> bool:
+    """Returns whether the running command was given `--json`."""
+    return _JSON in click.get_current_context().meta
+
+
+def print_answer(content: Any, text: str) -> None:
+    """Prints `content` with `--json`, and otherwise `text`."""
+    if wants_json():
+        print_json(content)
+    else:
+        click.echo(text)
 
 
 def print_json(content: Any) -> None:

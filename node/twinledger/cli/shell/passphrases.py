@@ -2,26 +2,18 @@
 
 import os
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
 
 import click
 
 from twinledger.credentials.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
 
-Command = TypeVar("Command", bound=Callable[..., Any])
-
-
-def sealed_option(command: Command) -> Command:
-    """Adds `--sealed`, for commands that write private keys."""
-    option = click.option(
-        "--sealed",
-        is_flag=True,
-        help="Protect the private keys with a passphrase. It is taken from TWINLEDGER_PASSPHRASE"
-        " or TWINLEDGER_PASSPHRASE_FILE, or else asked for.",
-    )
-    return option(command)
+sealed_option = click.option(
+    "--sealed",
+    is_flag=True,
+    help="Protect the private keys with a passphrase. It is taken from TWINLEDGER_PASSPHRASE"
+    " or TWINLEDGER_PASSPHRASE_FILE, or else asked for.",
+)
 
 
 def ask_passphrase(path: Path) -> bytes:

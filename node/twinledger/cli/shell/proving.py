@@ -8,17 +8,16 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger, Proof, Question, TrustedHead
 from twinledger.ledger.catalogue.steps import Step
 
 
 def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Adds --trusted-head, --out, --json and the connection options."""
+    """Adds --trusted-head, --out and the connection options."""
     for option in (
         connection_options,
-        json_option,
         click.option("--out", type=FILE, required=True, help="The file to write."),
         click.option(
             "--trusted-head",
@@ -38,8 +37,6 @@ def write_proof(
     head: Path | None,
     out: Path,
     connection: Connection,
-    *,
-    as_json: bool,
 ) -> None:
     """Requests a proof, verifies it, writes it, and prints what it proves.
 
@@ -58,7 +55,7 @@ def write_proof(
 
     proof = connection.run(work)
     save_proof(proof, out)
-    if as_json:
+    if wants_json():
         print_json({**proof.proven.as_json(), "file": str(out), "bytes": len(proof.raw)})
     else:
         print_proof(proof, out, connection, head)

@@ -7,8 +7,8 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import full_option, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.options import full_option
+from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.rendering import operations_text, outcome_text
 from twinledger.client import Block, Ledger, Operation
 from twinledger.client.records.chain import body_of
@@ -33,9 +33,8 @@ twinledger block get head --json --devnet D
 )
 @click.argument("height", metavar="HEIGHT|head")
 @full_option
-@json_option
 @connection_options
-def get(height: str, full: bool, as_json: bool, connection: Connection) -> None:
+def get(height: str, full: bool, connection: Connection) -> None:
     """Shows a block and its transactions.
 
     HEIGHT is the block's number; block 0 founded the ledger. `head` stands for the newest block.
@@ -48,7 +47,7 @@ def get(height: str, full: bool, as_json: bool, connection: Connection) -> None:
 
     block = connection.run(work)
     transactions = [_transaction(block, index) for index in range(len(block.transactions))]
-    if as_json:
+    if wants_json():
         extra = {"hash": block.header_hash, "kind": block.kind, "transactions": transactions}
         print_json(record_to_json(block.header) | extra)
         return

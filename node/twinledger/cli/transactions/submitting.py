@@ -13,7 +13,13 @@ from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.dry_runs import print_simulation
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.output import print_json, print_json_line, print_warnings, warnings_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_json_line,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import (
@@ -40,8 +46,7 @@ from twinledger.ledger.catalogue.steps import Step
 class Report:
     """Counts and prints outcomes, with a progress display if standard error is a terminal."""
 
-    def __init__(self, *, as_json: bool, title: str) -> None:
-        self._as_json = as_json
+    def __init__(self) -> None:
         self._progress = Progress(
             SpinnerColumn(),
             TextColumn("{task.description}"),
@@ -49,9 +54,9 @@ class Report:
             TimeElapsedColumn(),
             console=Console(stderr=True, soft_wrap=True),
             transient=True,
-            disable=as_json or not sys.stderr.isatty(),
+            disable=wants_json() or not sys.stderr.isatty(),
         )
-        self._task = self._progress.add_task(title, total=None)
+        self._task = self._progress.add_task("tx submit", total=None)
         self._line_numbers: list[int] = []  # indexed by `TransactionResult.position`
         self._warnings: dict[int, list[str]] = {}  # by line, until its outcome is known
         self._warned: set[str] = set()
@@ -65,7 +70,7 @@ class Report:
 
     def __exit__(self, *_: object) -> None:
         self._progress.stop()
-        if not self._as_json:
+        if not wants_json():
             unknown = f", {self.unknown} not known" if self.unknown else ""
             click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
             print_warnings(sorted(self._warned))
@@ -88,7 +93,7 @@ class Report:
             self.unknown += 1
         else:
             self.failed += 1
-        if self._as_json:
+        if wants_json():
             print_json_line(
                 {
                     "line": line_number,
@@ -170,16 +175,14 @@ def sign_line(lines: Iterable[bytes], connection: Connection) -> SignedTransacti
     )
 
 
-def simulate_line(lines: Iterable[bytes], connection: Connection, *, as_json: bool) -> None:
+def simulate_line(lines: Iterable[bytes], connection: Connection) -> None:
     """Prints what one transaction would do, or raises the error that it would get."""
     transaction = _only_transaction(lines, "--dry-run")
     simulation = connection.run(lambda ledger: ledger.simulate(*transaction))
-    print_simulation(simulation, read_warnings(transaction), as_json=as_json)
+    print_simulation(simulation, read_warnings(transaction))
 
 
-def submit_with_receipt(
-    lines: Iterable[bytes], out: Path, connection: Connection, *, as_json: bool
-) -> None:
+def submit_with_receipt(lines: Iterable[bytes], out: Path, connection: Connection) -> None:
     """Submits one transaction, waits until its block is certified, and writes the verified proof.
 
     Raises:
@@ -207,7 +210,7 @@ def submit_with_receipt(
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
     warnings = read_warnings(content)
-    if as_json:
+    if wants_json():
         status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
         print_json(
             {

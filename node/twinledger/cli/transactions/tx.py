@@ -9,8 +9,8 @@ from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.submitting import (
@@ -67,7 +67,6 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 )
 @click.option("--in-order", is_flag=True, help="Send each line only when the previous one is done.")
 @dry_run_option
-@json_option
 @connection_options
 @click.pass_context
 def submit(
@@ -77,7 +76,6 @@ def submit(
     receipt: Path | None,
     in_order: bool,
     dry_run: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Sends the transactions of a file, one line of JSON each.
@@ -90,12 +88,12 @@ def submit(
     if dry_run:
         if receipt is not None:
             raise click.UsageError("a dry run has no proof: leave out --receipt")
-        simulate_line(file, connection, as_json=as_json)
+        simulate_line(file, connection)
         return
     if receipt is not None:
-        submit_with_receipt(file, receipt, connection, as_json=as_json)
+        submit_with_receipt(file, receipt, connection)
         return
-    report = Report(as_json=as_json, title="tx submit")
+    report = Report()
     window = 1 if in_order else WINDOW
     with report:
         connection.run(
@@ -107,9 +105,8 @@ def submit(
 
 @tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
-@json_option
 @connection_options
-def sign(file: BinaryIO, as_json: bool, connection: Connection) -> None:  # noqa: ARG001
+def sign(file: BinaryIO, connection: Connection) -> None:
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
@@ -121,9 +118,8 @@ def sign(file: BinaryIO, as_json: bool, connection: Connection) -> None:  # noqa
 
 @tx.command(example="twinledger tx status 64HEX --devnet D")
 @click.argument("transaction_id", metavar="ID")
-@json_option
 @connection_options
-def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
+def status(transaction_id: str, connection: Connection) -> None:
     """Shows what became of a transaction.
 
     Its stage is UNKNOWN (the node has no record of it), PENDING (it is waiting), COMMITTED (it took
@@ -132,7 +128,7 @@ def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
     """
     id_bytes = _parse_id(transaction_id)
     state = connection.run(lambda ledger: ledger.transaction(id_bytes))
-    if as_json:
+    if wants_json():
         print_json(state)
         return
     receipt = state.receipt
@@ -152,16 +148,14 @@ def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
 @tx.command(example="twinledger tx prove 64HEX --out one.proof --devnet D")
 @click.argument("transaction_id", metavar="ID")
 @proof_options
-def prove(
-    transaction_id: str, head: Path | None, out: Path, as_json: bool, connection: Connection
-) -> None:
+def prove(transaction_id: str, head: Path | None, out: Path, connection: Connection) -> None:
     """Writes a receipt: a file that proves what became of a transaction.
 
     Enough members must have signed its block. Anyone can check the file with `twinledger verify`,
     offline and without trusting the node that made it.
     """
     question = proofs.transaction(_parse_id(transaction_id))
-    write_proof(question, head, out, connection, as_json=as_json)
+    write_proof(question, head, out, connection)
 
 
 def _parse_id(text: str) -> bytes:

@@ -8,8 +8,8 @@ import click
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, also_sign_option, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import expected_version_option, json_option
-from twinledger.cli.shell.output import print_json, print_table, time_text
+from twinledger.cli.shell.options import expected_version_option, twin_argument
+from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
@@ -22,6 +22,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.ledger.json_form import record_to_json, to_json
+from twinledger.proofs.wording.phrases import listing
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",
@@ -31,7 +32,6 @@ _GROUNDS: Final = {
 
 _PERMISSION = click.Choice([name.lower() for name in Permission.__members__])
 
-_TWIN = click.argument("twin_id", metavar="TWIN")
 _SUBJECT = click.argument("subject")
 _PERMISSIONS = click.argument(
     "permissions", metavar="PERMISSION...", nargs=-1, required=True, type=_PERMISSION
@@ -64,13 +64,12 @@ def access() -> None:
 
 
 @access.command("list", example="twinledger access list pump-7 --devnet D")
-@_TWIN
-@json_option
+@twin_argument
 @connection_options
-def list_rules(twin_id: str, as_json: bool, connection: Connection) -> None:
+def list_rules(twin_id: str, connection: Connection) -> None:
     """Shows a twin's access rules and sign-offs, as far as you may see them."""
     policy = connection.run(lambda ledger: ledger.access.policy(twin_id))
-    if as_json:
+    if wants_json():
         print_json(policy)
         return
     click.echo(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
@@ -89,11 +88,10 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 """
 )
 @click.argument("about", metavar="IDENTITY")
-@_TWIN
+@twin_argument
 @click.argument("path", default="")
-@json_option
 @connection_options
-def explain(about: str, twin_id: str, path: str, as_json: bool, connection: Connection) -> None:
+def explain(about: str, twin_id: str, path: str, connection: Connection) -> None:
     """Shows what an identity may do at a path of a twin, and which rule decides it.
 
     Without a PATH it covers the whole twin. You may ask about another identity only if you
@@ -102,7 +100,7 @@ def explain(about: str, twin_id: str, path: str, as_json: bool, connection: Conn
     explanation = connection.run(
         lambda ledger: ledger.access.explain(twin_id, path, identity=about)
     )
-    if as_json:
+    if wants_json():
         decisions = [
             record_to_json(each, permission=_permission_text(each.permission), because=reason(each))
             for each in explanation.decisions
@@ -129,7 +127,7 @@ twinledger access grant pump-7 member:maintenance read write --path reported/mot
 twinledger access grant pump-7 identity:regulator/eve read --until 2027-01-01T00:00Z --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @_SUBJECT
 @_PERMISSIONS
 @_PATH
@@ -146,7 +144,7 @@ def grant(
 @access.command(
     example="twinledger access revoke pump-7 everyone:device write --path desired --devnet D",
 )
-@_TWIN
+@twin_argument
 @_SUBJECT
 @_PERMISSIONS
 @_PATH
@@ -169,7 +167,7 @@ def revoke(
 @access.command(
     example="twinledger access drop pump-7 member:maintenance --path reported/motor --devnet D",
 )
-@_TWIN
+@twin_argument
 @_SUBJECT
 @_PATH
 @click.option(
@@ -191,7 +189,7 @@ def drop(effect: str, **arguments: Any) -> Operation:
 twinledger access sign-off pump-7 2 member:utility member:maintenance --for transfer --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("required", type=click.IntRange(1))
 @click.argument("parties", metavar="PARTY...", nargs=-1, required=True)
 @click.option(
@@ -221,7 +219,7 @@ def sign_off(
 @access.command(
     example="twinledger access lift pump-7 --also-sign D/keys/maintenance.admin.key --devnet D",
 )
-@_TWIN
+@twin_argument
 @_PATH
 @_changes_policy
 def lift(twin_id: str, path: str, expected_version: int | None) -> Operation:
@@ -238,7 +236,7 @@ twinledger access transfer pump-7 maintenance \\
     --also-sign D/keys/maintenance.admin.key --devnet D
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("new_owner", metavar="MEMBER")
 @_changes_policy
 def transfer(twin_id: str, new_owner: str, expected_version: int | None) -> Operation:
@@ -271,7 +269,7 @@ def _rule_text(rule: Rule) -> str:
 
 
 def _sign_off_text(demand: SignOff) -> str:
-    parties = _enumerated([party.text for party in demand.parties])
+    parties = listing([party.text for party in demand.parties])
     return f"{demand.required} of {parties} must sign to {_scope_text(demand)}"
 
 
@@ -283,9 +281,4 @@ def _scope_text(entry: Rule | SignOff) -> str:
 
 
 def _permission_text(permissions: Permission) -> str:
-    return _enumerated(to_json(permissions))
-
-
-def _enumerated(names: Sequence[str]) -> str:
-    *most, last = names
-    return f"{', '.join(most)} and {last}" if most else last
+    return listing(to_json(permissions))

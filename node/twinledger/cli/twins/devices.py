@@ -17,8 +17,14 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import full_option, json_option
-from twinledger.cli.shell.output import print_json, print_json_line, print_table, time_text
+from twinledger.cli.shell.options import full_option, twin_argument
+from twinledger.cli.shell.output import (
+    print_json,
+    print_json_line,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.cli.shell.rendering import value_text
 from twinledger.cli.twins.model_values import as_meant
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, submits, value_argument
@@ -33,7 +39,6 @@ from twinledger.client import (
     operations,
 )
 
-_TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
 
 
@@ -46,7 +51,7 @@ twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gat
 """,
     context_settings=NEGATIVE_VALUES,
 )
-@_TWIN
+@twin_argument
 @_NAME
 @value_argument("request", "null")
 @click.option(
@@ -66,7 +71,6 @@ twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gat
 @also_sign_option
 @dry_run_option
 @full_option
-@json_option
 @connection_options
 def send_command(
     twin_id: str,
@@ -78,7 +82,6 @@ def send_command(
     also: tuple[Path, ...],
     dry_run: bool,
     full: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
@@ -93,16 +96,16 @@ def send_command(
         sent = await ledger.twins.command(
             twin_id, name, value, within_seconds=within, device=device, wait=False, authors=authors
         )
-        if not as_json:
+        if not wants_json():
             click.echo(f"Sent {name} to {twin_id} as request {sent.number}.")
         return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
 
     typed = {"twin_id": twin_id, "name": name, "request": request}
     outcome = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
     if isinstance(outcome, Simulation):
-        print_simulation(outcome, [], as_json=as_json)
+        print_simulation(outcome, [])
         return
-    if as_json:
+    if wants_json():
         print_json(outcome)
     elif wait:
         click.echo(_outcome_text(outcome, full))
@@ -131,14 +134,11 @@ twinledger twin commands pump-7 --devnet D
 twinledger twin commands pump-7 --follow --json --profile device.toml
 """,
 )
-@_TWIN
+@twin_argument
 @click.option("--follow", is_flag=True, help="Also show new requests as they come, until Ctrl-C.")
 @full_option
-@json_option
 @connection_options
-def list_commands(
-    twin_id: str, follow: bool, full: bool, as_json: bool, connection: Connection
-) -> None:
+def list_commands(twin_id: str, follow: bool, full: bool, connection: Connection) -> None:
     """Shows a device the requests that wait for its answer, oldest first.
 
     Requests that name another device are left out. With --json it prints one object a line.
@@ -149,13 +149,13 @@ def list_commands(
         async with aclosing(ledger.twins.commands(twin_id, follow=follow)) as requests:
             async for request in requests:
                 count += 1
-                if as_json:
+                if wants_json():
                     print_json_line(request)
                 else:
                     click.echo(_request_text(request, full))
         return count
 
-    if not connection.run(work) and not as_json:
+    if not connection.run(work) and not wants_json():
         click.echo(f"No request to {twin_id} waits for an answer of this identity.")
 
 
@@ -173,7 +173,7 @@ twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.tom
 """,
     context_settings=NEGATIVE_VALUES,
 )
-@_TWIN
+@twin_argument
 @_NAME
 @click.argument("number", type=click.IntRange(1))
 @value_argument("result", "null")

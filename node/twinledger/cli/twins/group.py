@@ -24,7 +24,7 @@ twinledger twin get pump-7
 def twin() -> None:
     """Creates, changes, reads and proves twins: the records of physical things.
 
-    A twin has an ID, such as pump-7, and properties, each written PATH=VALUE: flow=12.5 or
+    A twin has an id (TWIN), such as pump-7, and properties, each written PATH=VALUE: flow=12.5 or
     motor/speed=1450. Reported properties say how the thing is, desired ones how it should be.
 
     A VALUE is read as JSON, or else as text: 13 is an int, 13.0 a double, true a bool, on is text.

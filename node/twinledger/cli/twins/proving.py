@@ -7,6 +7,7 @@ import click
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
 from twinledger.client import Code, Ledger, LedgerError, Proof, Timestamp, TrustedHead, proofs
@@ -28,7 +29,7 @@ twinledger twin prove lot-7 --trace --out recall.proof --devnet D
 twinledger twin prove pump-9 --absent --out none.proof --devnet D
 """,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.option(
     "--property",
     "path",
@@ -63,7 +64,6 @@ def prove(
     silent: tuple[int, int] | None,
     head: Path | None,
     out: Path,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Writes a file that proves to anyone what the ledger says about a twin.
@@ -91,11 +91,11 @@ def prove(
         question = proofs.content(twin_id, f"{FILE}/{file_name}", at=height)
     elif path is not None:
         request = partial(_prove_property, twin_id, path, height)
-        write_proof(request, head, out, connection, as_json=as_json)
+        write_proof(request, head, out, connection)
         return
     else:
         question = proofs.twin(twin_id, at=height)
-    write_proof(question, head, out, connection, as_json=as_json)
+    write_proof(question, head, out, connection)
 
 
 async def _prove_property(

@@ -10,7 +10,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import moment_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import full_option, json_option
+from twinledger.cli.shell.options import full_option, twin_argument
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -18,6 +18,7 @@ from twinledger.cli.shell.output import (
     print_table,
     print_warnings,
     time_text,
+    wants_json,
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
 from twinledger.cli.twins.devices import print_requests
@@ -30,11 +31,11 @@ from twinledger.client import (
     Section,
     Timestamp,
     Twin,
-    TwinSummary,
     TwinUpdate,
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json
+from twinledger.proofs.wording.phrases import plural
 
 at_option = click.option(
     "--at",
@@ -58,28 +59,22 @@ twinledger twin get pump-7 --at now-2h --devnet D
 twinledger twin get pump-7 --at 2027-03-01T08:00Z --device-time --devnet D
 """,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @at_option
 @_DEVICE_TIME
 @full_option
-@json_option
 @connection_options
 def get(
-    twin_id: str,
-    at: int | Timestamp | None,
-    device_time: bool,
-    full: bool,
-    as_json: bool,
-    connection: Connection,
+    twin_id: str, at: int | Timestamp | None, device_time: bool, full: bool, connection: Connection
 ) -> None:
     """Shows a twin: its properties, where each value came from, its relationships and series."""
 
     async def work(ledger: Ledger) -> tuple[Twin, dict[str, str]]:
         twin = await ledger.twins.get(twin_id, at=at, device_time=device_time)
-        return twin, {} if as_json else await units_of(ledger, twin)
+        return twin, {} if wants_json() else await units_of(ledger, twin)
 
     twin, units = connection.run(work)
-    if as_json:
+    if wants_json():
         print_json(twin)
     else:
         _print_twin(twin, units, full)
@@ -95,12 +90,11 @@ twinledger twin diff pump-7 now-2h --devnet D
 twinledger twin diff pump-7 100 108 --devnet D
 """,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.argument("before", callback=moment_of, metavar="A")
 @click.argument("after", callback=moment_of, required=False, metavar="[B]")
 @_DEVICE_TIME
 @full_option
-@json_option
 @connection_options
 def diff(
     twin_id: str,
@@ -108,7 +102,6 @@ def diff(
     after: int | Timestamp | None,
     device_time: bool,
     full: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Shows how a twin changed from A to B, by default to now.
@@ -118,7 +111,7 @@ def diff(
     result = connection.run(
         lambda ledger: ledger.twins.diff(twin_id, before, after, device_time=device_time)
     )
-    if as_json:
+    if wants_json():
         print_json(result)
         return
     states = (result.before, result.after)
@@ -175,8 +168,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
         )
     print_requests(twin, full)
     if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
-        noun = "file" if count == 1 else "files"
-        click.echo(f"\nIt has {count} {noun}: {next_command(Step.LIST_FILES)}")
+        click.echo(f"\nIt has {plural(count, 'file', 'files')}: {next_command(Step.LIST_FILES)}")
     print_warnings(problem_warnings(twin.opened))
 
 
@@ -225,21 +217,15 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 @click.option("--owner", default="", help="Only twins of this member.")
 @click.option("--model", default="", help="Only twins of this model.")
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
-@json_option
 @connection_options
-def list_twins(
-    prefix: str, owner: str, model: str, active: bool, as_json: bool, connection: Connection
-) -> None:
+def list_twins(prefix: str, owner: str, model: str, active: bool, connection: Connection) -> None:
     """Lists twins in the order of their ids."""
-
-    async def work(ledger: Ledger) -> list[TwinSummary]:
-        listing = ledger.twins.summaries(
+    twins = connection.collect(
+        lambda ledger: ledger.twins.summaries(
             prefix=prefix, owner=owner, model=model, only_active=active
         )
-        return [twin async for twin in listing]
-
-    twins = connection.run(work)
-    if as_json:
+    )
+    if wants_json():
         print_json({"twins": [record_to_json(twin, without=("height",)) for twin in twins]})
         return
     print_table(
@@ -252,7 +238,7 @@ def list_twins(
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin history pump-7 --devnet D")
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.option(
     "--after-version",
     type=click.IntRange(min=0),
@@ -260,19 +246,13 @@ def list_twins(
     help="Only updates after this version.",
 )
 @full_option
-@json_option
 @connection_options
-def history(
-    twin_id: str, after_version: int, full: bool, as_json: bool, connection: Connection
-) -> None:
+def history(twin_id: str, after_version: int, full: bool, connection: Connection) -> None:
     """Shows every update of a twin, oldest first, with its authors and times."""
-
-    async def work(ledger: Ledger) -> list[TwinUpdate]:
-        stream = ledger.twins.history(twin_id, after_version=after_version)
-        return [update async for update in stream]
-
-    updates = connection.run(work)
-    if as_json:
+    updates = connection.collect(
+        lambda ledger: ledger.twins.history(twin_id, after_version=after_version)
+    )
+    if wants_json():
         print_json({"twin": twin_id, "updates": updates})
         return
     print_table(
@@ -305,7 +285,7 @@ def _summary(update: TwinUpdate, full: bool) -> str:
 @click.command(
     cls=ExampledCommand, example="twinledger twin trace pump-7 --direction downstream --devnet D"
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.option(
     "--direction",
     type=click.Choice([each.value for each in Direction]),
@@ -321,15 +301,9 @@ def _summary(update: TwinUpdate, full: bool) -> str:
     help="Follow at most this many relationships in a row.",
 )
 @click.option("--name", "names", multiple=True, help="Follow only relationships of this name.")
-@json_option
 @connection_options
 def trace(
-    twin_id: str,
-    direction: str,
-    depth: int,
-    names: tuple[str, ...],
-    as_json: bool,
-    connection: Connection,
+    twin_id: str, direction: str, depth: int, names: tuple[str, ...], connection: Connection
 ) -> None:
     """Follows a twin's relationships and shows the twins reached, nearest first.
 
@@ -341,7 +315,7 @@ def trace(
             twin_id, Direction(direction), max_depth=depth, names=names
         )
     )
-    if as_json:
+    if wants_json():
         print_json(result)
         return
     for twin in result.twins:
@@ -359,7 +333,7 @@ twinledger twin watch pump-7 --devnet D
 twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 """,
 )
-@click.argument("twin_ids", nargs=-1, metavar="[ID]...")
+@click.argument("twin_ids", nargs=-1, metavar="[TWIN]...")
 @click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option(
     "--after",
@@ -368,7 +342,6 @@ twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 )
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many updates.")
 @full_option
-@json_option
 @connection_options
 def watch(
     twin_ids: tuple[str, ...],
@@ -376,7 +349,6 @@ def watch(
     after: str | None,
     limit: int | None,
     full: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Shows updates as they happen, until Ctrl-C; none is missed if a node fails.
@@ -390,7 +362,7 @@ def watch(
         count = 0
         async with aclosing(ledger.watch(*twin_ids, prefix=prefix, after=cursor)) as updates:
             async for update in updates:
-                _print_update(update, as_json, full)
+                _print_update(update, full)
                 count += 1
                 if count == limit:
                     return
@@ -398,8 +370,8 @@ def watch(
     connection.run(work)
 
 
-def _print_update(update: TwinUpdate, as_json: bool, full: bool) -> None:
-    if as_json:
+def _print_update(update: TwinUpdate, full: bool) -> None:
+    if wants_json():
         print_json_line(update)
         return
     authors = ",".join(update.origin.authors)

@@ -15,9 +15,15 @@ from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.failures import wants_json
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, print_warnings, spinner, warnings_json
+from twinledger.cli.shell.options import twin_argument
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_json,
+    print_warnings,
+    spinner,
+    wants_json,
+    warnings_json,
+)
 from twinledger.cli.shell.sample_files import (
     SampleFile,
     read_samples,
@@ -58,7 +64,7 @@ twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
 """,
     context_settings=NEGATIVE_VALUES,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.argument("series")
 @value_argument("value")
 @click.option(
@@ -74,7 +80,6 @@ twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
     help="Send each sample in a transaction of its own, so that rules see every one. Much slower.",
 )
 @dry_run_option
-@json_option
 @connection_options
 def record(
     twin_id: str,
@@ -84,7 +89,6 @@ def record(
     force: bool,
     one_by_one: bool,
     dry_run: bool,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Adds samples to a series of a twin: one VALUE dated now, or all those of a file.
@@ -124,20 +128,38 @@ def record(
         with spinner(f"Recording {content.name}") if content else nullcontext():
             result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
     except KeyboardInterrupt:
-        if content and not wants_json(click.get_current_context()):
+        if content and not wants_json():
             click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
         raise
     if isinstance(result, Simulation):
-        print_simulation(result, warnings, as_json=as_json)
+        print_simulation(result, warnings)
         return
-    samples, receipts = result
+    _print_result(f"{twin_id}'s {series}", content, *result, warnings)
+
+
+def _print_result(
+    subject: str,
+    content: SampleFile | None,
+    samples: Samples,
+    receipts: Sequence[TransactionReceipt],
+    warnings: Sequence[str],
+) -> None:
     skipped = len(content.lines) - len(samples) if content else 0
     zoneless = content is not None and content.zoneless
-    if as_json:
+    if wants_json():
         counts = {"recorded": len(samples), "skipped": skipped, "assumed_utc": zoneless}
         print_json(counts | {"receipts": list(receipts)} | warnings_json(warnings))
         return
-    _print_recorded(f"{twin_id}'s {series}", samples, receipts, skipped, zoneless)
+    if samples:
+        first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
+        dates = first if first == last else f"{first} to {last}"
+        blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
+        click.echo(f"Recorded {plural(len(samples), 'sample', 'samples')} of {subject}, {dates},")
+        click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
+    if skipped:
+        click.echo(f"Skipped {plural(skipped, 'sample', 'samples')} that {subject} already has.")
+    if zoneless:
+        click.echo("Times without a zone were read as UTC.")
     _print_firings(receipts)
     print_warnings(warnings)
 
@@ -245,25 +267,6 @@ def _identity(time_us: int, value: PropertyValue) -> Hashable:
     return time_us, value if is_number else json.dumps(value_to_json(value), sort_keys=True)
 
 
-def _print_recorded(
-    subject: str,
-    samples: Samples,
-    receipts: Sequence[TransactionReceipt],
-    skipped: int,
-    zoneless: bool,
-) -> None:
-    if samples:
-        first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
-        dates = first if first == last else f"{first} to {last}"
-        blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
-        click.echo(f"Recorded {plural(len(samples), 'sample', 'samples')} of {subject}, {dates},")
-        click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
-    if skipped:
-        click.echo(f"Skipped {plural(skipped, 'sample', 'samples')} that {subject} already has.")
-    if zoneless:
-        click.echo("Times without a zone were read as UTC.")
-
-
 @click.command(
     "samples",
     cls=ExampledCommand,
@@ -272,19 +275,13 @@ twinledger twin samples pump-7 temperature --from now-1h
 twinledger twin samples pump-7 temperature --from 2027-03-01T08:00Z --to 2027-03-01T09:00Z
 """,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.argument("series")
 @click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
 @click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
-@json_option
 @connection_options
 def print_samples(
-    twin_id: str,
-    series: str,
-    start: int | None,
-    end: int | None,
-    as_json: bool,
-    connection: Connection,
+    twin_id: str, series: str, start: int | None, end: int | None, connection: Connection
 ) -> None:
     """Prints the samples of a series as CSV, in the order in which they were recorded.
 
@@ -293,12 +290,11 @@ def print_samples(
 
     async def work(ledger: Ledger) -> Samples:
         samples = await ledger.twins.samples(twin_id, series, start, end)
-        if not as_json and not samples:
+        if not wants_json() and not samples:
             await explain_emptiness(ledger, twin_id, series)
         return samples
 
     samples = connection.run(work)
-    if as_json:
-        print_json({"twin": twin_id, "series": series, **samples.to_json()})
-    else:
-        click.echo("\n".join(sample_lines(samples)))
+    print_answer(
+        {"twin": twin_id, "series": series, **samples.to_json()}, "\n".join(sample_lines(samples))
+    )

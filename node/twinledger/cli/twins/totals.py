@@ -7,8 +7,8 @@ import click
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.options import FILE, twin_argument
+from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
 from twinledger.ledger.untrusted import shortened
@@ -32,7 +32,7 @@ twinledger twin totals pump-7 flow --from now-12h --hourly
 twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:00Z --proof f.proof
 """,
 )
-@click.argument("twin_id", metavar="ID")
+@twin_argument
 @click.argument("series")
 @click.option(
     "--from",
@@ -55,7 +55,6 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     "--hourly", is_flag=True, help="Show each hour. Samples are checked with such a proof."
 )
 @click.option("--proof", "out", type=FILE, help="Write a file that proves the totals to anyone.")
-@json_option
 @connection_options
 def totals(
     *,
@@ -65,7 +64,6 @@ def totals(
     to_us: int,
     hourly: bool,
     out: Path | None,
-    as_json: bool,
     connection: Connection,
 ) -> None:
     """Shows the count, minimum, maximum, sum and mean of a series over whole hours.
@@ -81,15 +79,15 @@ def totals(
             ]
         else:
             rows = [await ledger.twins.totals(twin_id, series, from_us, to_us)]
-        if not as_json and not any(row.count for row in rows):
+        if not wants_json() and not any(row.count for row in rows):
             await explain_emptiness(ledger, twin_id, series)
         return rows
 
     rows = connection.run(work)  # also before a proof: a misspelt name would have a valid one
     if out is not None:
         question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
-        write_proof(question, None, out, connection, as_json=as_json)
-    elif as_json:
+        write_proof(question, None, out, connection)
+    elif wants_json():
         print_json({"twin": twin_id, "series": series, "totals": rows})
     elif hourly:
         print_table(

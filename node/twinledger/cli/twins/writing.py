@@ -9,9 +9,8 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.content.options import holder_options
+from twinledger.cli.content.arguments import holder_options, private_arguments, require_public
 from twinledger.cli.content.rendering import reader_lines
-from twinledger.cli.content.values import private_arguments, require_public
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.connection import (
@@ -23,8 +22,12 @@ from twinledger.cli.shell.connection import (
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.options import Command, expected_version_option, json_option
-from twinledger.cli.shell.output import print_warnings
+from twinledger.cli.shell.options import (
+    Command,
+    expected_version_option,
+    twin_argument,
+)
+from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
@@ -45,7 +48,6 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
 _COPIES_ALONE: Final = "--copies is for private values; name their readers with --for"
-_TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
 _DESIRED = click.option(
     "--desired",
@@ -64,18 +66,16 @@ _OBSERVED = click.option(
 def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     """Turns a function that returns an operation into a command that submits it.
 
-    The command gains `--dry-run`, `--json` and the connection options, and prints the receipt. If
+    The command gains `--dry-run` and the connection options, and prints the receipt. If
     it also has the option `--also-sign`, those identities sign too.
     """
 
     @dry_run_option
-    @json_option
     @connection_options
     @functools.wraps(build)
     def submit(
         *,
         dry_run: bool,
-        as_json: bool,
         connection: Connection,
         also: tuple[Path, ...] = (),
         **arguments: Any,
@@ -90,7 +90,7 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
 
-        print_result(connection.run(send), warnings, as_json=as_json)
+        print_result(connection.run(send), warnings)
 
     return submit
 
@@ -134,7 +134,7 @@ twinledger twin create patient-3 vitals/pulse=72 --for member:maintenance
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
-@_TWIN
+@twin_argument
 @_VALUES
 @click.option(
     "--model",
@@ -146,9 +146,8 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
 @holder_options
 @_OBSERVED
 @dry_run_option
-@json_option
 @connection_options
-def create(*, dry_run: bool, as_json: bool, connection: Connection, **typed: Any) -> None:
+def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Creates a twin, owned by the member that signs.
 
     With --for all its values are private, and follow in a second transaction.
@@ -167,9 +166,9 @@ def create(*, dry_run: bool, as_json: bool, connection: Connection, **typed: Any
         )
 
     if typed["readers"]:
-        connection.run(lambda ledger: _create_private(ledger, typed, dry_run, as_json))
+        connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
     else:
-        print_result(connection.run(send), [], as_json=as_json)
+        print_result(connection.run(send), [])
 
 
 def _creation(typed: Mapping[str, Any]) -> Operation:
@@ -182,9 +181,7 @@ def _creation(typed: Mapping[str, Any]) -> Operation:
     )
 
 
-async def _create_private(
-    ledger: Ledger, typed: Mapping[str, Any], dry_run: bool, as_json: bool
-) -> None:
+async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
     if typed["model"].startswith(CHECKED_PREFIX):
@@ -200,11 +197,11 @@ async def _create_private(
             puts = await _stage(ledger, typed, dry_run=False)
             result = await ledger.submit(*puts)
         except LedgerError:
-            if not as_json:
+            if not wants_json():
                 print_warnings([f"{twin_id} was created. To try its values again, use `set`."])
             raise
         warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
-    print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
+    print_result(result, warnings, notes=reader_lines(puts))
 
 
 @click.command(
@@ -216,7 +213,7 @@ twinledger twin set pump-7 --increment starts=1 --delete note --desired flow=15.
 twinledger twin set pump-7 price=4200 --for member:maintenance
 """,
 )
-@_TWIN
+@twin_argument
 @_VALUES
 @_DESIRED
 @click.option("--delete", multiple=True, metavar="PATH", help="Delete a reported property.")
@@ -235,9 +232,8 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 @expected_version_option
 @_OBSERVED
 @dry_run_option
-@json_option
 @connection_options
-def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **typed: Any) -> None:
+def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Changes properties of a twin, all or none.
 
     Deletions come first, then values, increments, and desired values.
@@ -271,7 +267,7 @@ def set_properties(*, dry_run: bool, as_json: bool, connection: Connection, **ty
                 lambda meant: submit_or_simulate(ledger, [_update(meant)], (), dry_run=dry_run),
             )
         warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
-        print_result(result, warnings, as_json=as_json, notes=reader_lines(puts))
+        print_result(result, warnings, notes=reader_lines(puts))
 
     connection.run(send)
 
@@ -347,8 +343,8 @@ def unrelate(source: str, name: str, target: str, expected_version: int | None) 
 @click.command(
     cls=ExampledCommand, example="twinledger twin retire pump-7 --successor pump-8 --devnet D"
 )
-@_TWIN
-@click.option("--successor", default="", metavar="ID", help="The twin that replaces it.")
+@twin_argument
+@click.option("--successor", default="", metavar="TWIN", help="The twin that replaces it.")
 @expected_version_option
 @submits
 def retire(twin_id: str, successor: str, expected_version: int | None) -> Operation:
@@ -363,7 +359,7 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' --dry-run
 twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --unrelate feeds/tank-1
 """,
 )
-@_TWIN
+@twin_argument
 @click.argument("model")
 @_VALUES
 @_DESIRED
@@ -372,11 +368,8 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --un
 @click.option("--unrelate", multiple=True, metavar="NAME/TARGET", help="Remove a relationship.")
 @also_sign_option
 @dry_run_option
-@json_option
 @connection_options
-def migrate(
-    *, also: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection, **typed: Any
-) -> None:
+def migrate(*, also: tuple[Path, ...], dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Moves a twin to another version of its MODEL, or gives it its first one.
 
     The changes that make it fit are a part of the same transaction. If anything still does not fit,
@@ -401,9 +394,9 @@ def migrate(
         )
 
     try:
-        print_result(connection.run(send), [], as_json=as_json)
+        print_result(connection.run(send), [])
     except DoesNotFit as error:
-        if not as_json:
+        if not wants_json():
             raise
         click.echo(json.dumps({**error_json(error), "misfits": to_json(error.misfits)}), err=True)
         raise click.exceptions.Exit(1) from error

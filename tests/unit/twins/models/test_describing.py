@@ -11,7 +11,7 @@ from tests.unit.twins.models.build import (
     prop,
     relationship,
 )
-from twinledger.cli.models.registry import tree_lines
+from twinledger.cli.models import tree_lines
 from twinledger.twins.models import read_model
 from twinledger.twins.models.describing import all_parts, label, own_parts, unit_at
 from twinledger.v1.model_pb2 import LocalText

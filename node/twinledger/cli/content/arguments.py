@@ -1,9 +1,15 @@
-"""Keeps private values out of transactions: even a refused one is in a block, for every member."""
+"""The arguments that name readers, and those that touch private values.
+
+A private value must stay out of transactions: even a refused one is in a block, for every member.
+"""
 
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+import click
+
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.options import Command
 from twinledger.client import Code, LedgerError, Section
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
@@ -39,3 +45,33 @@ def require_public(typed: Mapping[str, Any], private: Collection[str], *names: s
                 erase = next_command(Step.ERASE_CONTENT, content_name=path)
                 detail += f". To erase all its versions: `{erase}`"
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+
+
+def checked_readers(texts: tuple[str, ...]) -> tuple[str, ...]:
+    """Returns readers as they were typed; suggests the form of one that is a bare name."""
+    for text in texts:
+        if not text.startswith(("member:", "identity:", "everyone")):
+            kind = "identity" if "/" in text else "member"
+            raise click.UsageError(f"{text!r} is not a reader; did you mean {kind}:{text}?")
+    return texts
+
+
+def holder_options(command: Command) -> Command:
+    """Adds `--for` and `--copies`; the command gets `readers` and `copies`."""
+    readers = click.option(
+        "--for",
+        "readers",
+        multiple=True,
+        callback=lambda _ctx, _option, texts: checked_readers(texts),
+        metavar="READER",
+        help="Keep it private, for your member and this reader: member:NAME, member:NAME:ROLE or"
+        " identity:MEMBER/NAME. Repeat it for more. Default: the readers that it has.",
+    )
+    copies = click.option(
+        "--copies",
+        type=click.IntRange(1, 32),
+        metavar="N",
+        help="Wait until this many members' nodes have stored what is private. Default: 2, or 1"
+        " if only your member may read it.",
+    )
+    return readers(copies(command))

@@ -1,38 +1,97 @@
-"""`twinledger model add|list|show|tree|prove`: the models on a ledger."""
+"""`twinledger model`: the types of twins."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NoReturn
 
 import click
 
-from twinledger.cli.models.checking import exit_with_problems, files_argument
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_fields,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import InvalidDocuments, Ledger, ModelRecord, proofs
+from twinledger.client import InvalidDocuments, proofs
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
+from twinledger.files.user_files import read_json_files
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.describing import Part, label, parts_by_path
+
+
+@click.group(cls=ExampledGroup, example="twinledger model check pump.json")
+def model() -> None:
+    """Works with models, which say what properties and other parts a kind of twin has.
+
+    Models are written in DTDL, the Digital Twins Definition Language, version 2 or 3.
+    """
+
+
+_FILES = click.argument(
+    "paths",
+    metavar="FILE...",
+    nargs=-1,
+    required=True,
+    type=click.Path(path_type=Path),
+)
+
+
+@model.command(
+    example="""
+twinledger model check pump.json motor.json
+twinledger model check ontology/ --json
+""",
+)
+@_FILES
+def check(paths: tuple[Path, ...]) -> None:
+    """Checks that files are valid DTDL and that a ledger can hold their models.
+
+    A folder stands for all .json files below it. Needs no network, so give the files of the
+    models that yours extend or have as components too. Exits 1 if there are problems.
+    """
+    parsed = parse(read_json_files(paths, DOCUMENT_BYTES_MAX))
+    ids = [each.id for each in parsed.models]
+    if parsed.problems:
+        _exit_with_problems(parsed.problems)
+    print_answer(
+        {"models": ids, "problems": []},
+        "\n".join([*ids, f"{plural(len(ids), 'model', 'models')}, no problems."]),
+    )
+
+
+def _exit_with_problems(problems: Sequence[Problem]) -> NoReturn:
+    """Prints the problems of documents and exits with 1."""
+    if wants_json():
+        print_json({"models": [], "problems": list(problems)})
+    else:
+        more = "; there may be more" if len(problems) == PROBLEMS_MAX else ""
+        count = plural(len(problems), "problem", "problems")
+        click.echo("\n".join([*map(str, problems), f"{count}{more}."]))
+    click.get_current_context().exit(1)
+
 
 _MODEL = click.argument("model_id", metavar="ID")
 _PREFIX = click.option("--prefix", default="", help="Only ids with this prefix.")
 
 
-@click.command(
-    cls=ExampledCommand,
+@model.command(
     example="""
 twinledger model add pump.json motor.json --devnet D
 twinledger model add ontology/ --devnet D --as maker/admin
 """,
 )
-@files_argument
+@_FILES
 @click.option("--dry-run", is_flag=True, help="Change nothing; check the files against the ledger.")
-@json_option
 @connection_options
-def add(paths: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection) -> None:
+def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     """Registers the models of DTDL files, for ever.
 
     A folder stands for all .json files below it. They may build on registered models. Models that
@@ -43,8 +102,8 @@ def add(paths: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Conne
             lambda ledger: ledger.models.add(*paths, dry_run=dry_run)
         )
     except InvalidDocuments as invalid:
-        exit_with_problems(invalid.problems, as_json)
-    if as_json:
+        _exit_with_problems(invalid.problems)
+    if wants_json():
         print_json(outcome)
         return
     for model_id in outcome.added:
@@ -60,16 +119,13 @@ def add(paths: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Conne
         click.echo(f"{unchanged} registered already, with the same content.")
 
 
-@click.command(
-    "list", cls=ExampledCommand, example="twinledger model list --prefix dtmi:maker: --devnet D"
-)
+@model.command("list", example="twinledger model list --prefix dtmi:maker: --devnet D")
 @_PREFIX
-@json_option
 @connection_options
-def list_models(prefix: str, as_json: bool, connection: Connection) -> None:
+def list_models(prefix: str, connection: Connection) -> None:
     """Lists the registered models in the order of their ids."""
-    records = _listed(connection, prefix)
-    if as_json:
+    records = connection.collect(lambda ledger: ledger.models.list(prefix=prefix))
+    if wants_json():
         print_json({"models": records})
         return
     print_table(
@@ -86,35 +142,27 @@ def list_models(prefix: str, as_json: bool, connection: Connection) -> None:
     )
 
 
-def _listed(connection: Connection, prefix: str) -> list[ModelRecord]:
-    async def work(ledger: Ledger) -> list[ModelRecord]:
-        return [each async for each in ledger.models.list(prefix=prefix)]
-
-    return connection.run(work)
-
-
-@click.command(cls=ExampledCommand, example="twinledger model show 'dtmi:maker:Pump;1' --devnet D")
+@model.command(example="twinledger model show 'dtmi:maker:Pump;1' --devnet D")
 @_MODEL
-@json_option
 @connection_options
-def show(model_id: str, as_json: bool, connection: Connection) -> None:
+def show(model_id: str, connection: Connection) -> None:
     """Shows all that a twin of a model can have, with what is inherited and in components.
 
     Put the id in quotes, or the shell ends the command at its semicolon. With --json it prints the
     whole definitions: the model's last, after those that it needs.
     """
     records = connection.run(lambda ledger: ledger.models.resolve(model_id))
-    if as_json:
+    if wants_json():
         print_json({"models": list(records.values())})
         return
-    model, origin = records[model_id].model, records[model_id].origin
+    definition, origin = records[model_id].model, records[model_id].origin
     authors = printable(",".join(origin.authors))
     print_fields(
         [
-            ("model", model.id),
-            ("name", label(model.labels.display_name) or None),
-            ("description", label(model.labels.description) or None),
-            ("extends", ", ".join(model.extends) or None),
+            ("model", definition.id),
+            ("name", label(definition.labels.display_name) or None),
+            ("description", label(definition.labels.description) or None),
+            ("extends", ", ".join(definition.extends) or None),
             ("registered", f"by {authors} at {time_text(origin.block_time_us)}"),
         ]
     )
@@ -136,14 +184,14 @@ def _row(part: Part, model_id: str) -> tuple[str | None, ...]:
     )
 
 
-@click.command(cls=ExampledCommand, example="twinledger model tree --devnet D")
+@model.command(example="twinledger model tree --devnet D")
 @_PREFIX
-@json_option
 @connection_options
-def tree(prefix: str, as_json: bool, connection: Connection) -> None:
+def tree(prefix: str, connection: Connection) -> None:
     """Draws which models extend which. A model stands below each of its parents."""
-    parents = {each.model.id: list(each.model.extends) for each in _listed(connection, prefix)}
-    if as_json:
+    records = connection.collect(lambda ledger: ledger.models.list(prefix=prefix))
+    parents = {each.model.id: list(each.model.extends) for each in records}
+    if wants_json():
         print_json({"extends": parents})
         return
     for line in tree_lines(parents):
@@ -173,15 +221,12 @@ def tree_lines(parents: Mapping[str, Sequence[str]]) -> Iterator[str]:
         yield from branch(root, "", "")
 
 
-@click.command(
-    cls=ExampledCommand,
+@model.command(
     example="twinledger model prove 'dtmi:maker:Pump;1' --out pump.proof --devnet D",
 )
 @_MODEL
 @proof_options
-def prove(
-    model_id: str, head: Path | None, out: Path, as_json: bool, connection: Connection
-) -> None:
+def prove(model_id: str, head: Path | None, out: Path, connection: Connection) -> None:
     """Writes a file that proves to anyone what a model says, with all that it builds on."""
     records = connection.run(lambda ledger: ledger.models.resolve(model_id))
-    write_proof(proofs.models(list(records)), head, out, connection, as_json=as_json)
+    write_proof(proofs.models(list(records)), head, out, connection)

@@ -1,4 +1,4 @@
-"""`twinledger connect mqtt|status|retry`."""
+"""`twinledger connect`: runs and inspects the connectors between a plant and the ledger."""
 
 import asyncio
 import signal
@@ -10,8 +10,14 @@ import click
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.options import FILE, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_json_line, print_table
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_json_line,
+    print_table,
+    wants_json,
+)
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.connectors import Problem, read_rejections, read_status, request_retry
 from twinledger.connectors.mqtt.settings import Settings, load
@@ -20,6 +26,7 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
 
 _config_option = click.option(
     "--config", type=FILE, required=True, help="The connector's settings: docs/connectors/mqtt.md."
@@ -43,8 +50,7 @@ def connect() -> None:
 @click.option(
     "--check", is_flag=True, help="Only try the settings, the broker and the ledger, and exit."
 )
-@json_option
-def mqtt(config: Path, check: bool, as_json: bool) -> None:
+def mqtt(config: Path, check: bool) -> None:
     """Records an MQTT broker's messages, and publishes twins' changes and commands.
 
     It runs until it receives SIGTERM or Ctrl-C, and also while the broker or the ledger is down.
@@ -58,22 +64,22 @@ def mqtt(config: Path, check: bool, as_json: bool) -> None:
         raise LedgerError(Code.CONFIG_INVALID, detail)
     identity = Identity.load(key, ask_passphrase)
     if not check:
-        asyncio.run(_run(settings, identity, as_json))
-    elif not asyncio.run(_check(settings, identity, as_json)):
+        asyncio.run(_run(settings, identity))
+    elif not asyncio.run(_check(settings, identity)):
         raise SystemExit(1)
 
 
-async def _run(settings: Settings, identity: Identity, as_json: bool) -> None:
+async def _run(settings: Settings, identity: Identity) -> None:
     from twinledger.connectors.mqtt.running import run
 
     def print_problem(problem: Problem) -> None:
-        if as_json:
+        if wants_json():
             print_json_line({"problem": problem})
         else:
             click.echo(str(problem), err=True)
 
     def print_subscriptions(filters: list[str]) -> None:
-        if as_json:
+        if wants_json():
             print_json_line({"subscribed": filters})
         else:
             click.echo(f"Subscribed to {', '.join(filters) or 'no topic'}.")
@@ -85,13 +91,13 @@ async def _run(settings: Settings, identity: Identity, as_json: bool) -> None:
         await running
 
 
-async def _check(settings: Settings, identity: Identity, as_json: bool) -> bool:
+async def _check(settings: Settings, identity: Identity) -> bool:
     from twinledger.connectors.mqtt.checking import check
 
     is_sound = True
     async for subject, result in check(settings, identity):
         is_sound &= isinstance(result, str)
-        if as_json:
+        if wants_json():
             fields = {"remark": result} if isinstance(result, str) else error_json(result)
             print_json_line({"subject": subject, "ok": isinstance(result, str), **fields})
         elif isinstance(result, LedgerError):
@@ -104,8 +110,7 @@ async def _check(settings: Settings, identity: Identity, as_json: bool) -> bool:
 
 @connect.command(cls=ExampledCommand, example="twinledger connect status --config plant.toml")
 @_config_option
-@json_option
-def status(config: Path, as_json: bool) -> None:
+def status(config: Path) -> None:
     """Shows a connector's counts, problems and rejected readings, whether or not it runs."""
     file = load(config).outbox.file
     counts, rejections = read_status(file), read_rejections(file)
@@ -114,7 +119,7 @@ def status(config: Path, as_json: bool) -> None:
         for each in rejections
     ]
     columns = ("twin", "name", "count", "code", "reason")
-    if as_json:
+    if wants_json():
         rejected = [dict(zip(columns, row, strict=True)) for row in rows]
         print_json({"status": counts, "rejections": rejected})
         return
@@ -134,11 +139,10 @@ def status(config: Path, as_json: bool) -> None:
 @click.option(
     "--uncertain", is_flag=True, help="Also those that may be on the ledger, and so may double."
 )
-@json_option
-def retry(config: Path, uncertain: bool, as_json: bool) -> None:
+def retry(config: Path, uncertain: bool) -> None:
     """Has a connector send its rejected readings again, now or when it next runs."""
     count = request_retry(load(config).outbox.file, uncertain=uncertain)
-    if as_json:
+    if wants_json():
         print_json({"count": count})
         return
-    click.echo(f"The connector will send {count:,} reading{'' if count == 1 else 's'} again.")
+    click.echo(f"The connector will send {plural(count, 'reading', 'readings')} again.")
