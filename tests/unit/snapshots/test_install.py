@@ -1,5 +1,6 @@
 """A snapshot is installed as a chain, or refused if any part does not follow from its head."""
 
+import tracemalloc
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -93,6 +94,24 @@ def test_the_installed_chain_executes_blocks_like_the_original(tmp_path: Path) -
         assert fresh.header_bytes(chain.height) == chain.stores.chain.header_bytes(chain.height)
     fresh.close()
     chain.close()
+
+
+def test_a_twin_of_many_large_values_is_never_in_memory_as_a_whole(tmp_path: Path) -> None:
+    chain, value, paths = Chain.create(tmp_path / "data"), bytes(250_000), range(64)
+    updates = [op.update_twin("large", set={f"p{path}": value}) for path in paths]
+    for operation in (op.create_twin("large"), *updates):
+        height = chain.height + 1
+        body = encode_body(TIME_US + height * BLOCK_US, [chain.sign(height, operation)])
+        chain.extend([(EntryKind.BLOCK, body)])
+    files = snapshot_of(chain)
+    tracemalloc.start()
+    try:
+        installed(tmp_path / "chain", files, chain).close()
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+        chain.close()
+    assert peak_bytes < len(value) * len(paths) * 3 // 4
 
 
 def test_the_installed_chain_enforces_models_and_their_multiplicities(tmp_path: Path) -> None:

@@ -77,7 +77,8 @@ from twinledger.twins.state_kinds import (
     StateLeafKind,
     TwinLeafKind,
     kind_of,
-    twin_leaves,
+    leaf_records,
+    twin_leaf,
 )
 from twinledger.twins.tree import leaf_change
 
@@ -216,13 +217,14 @@ class _Installation:
         """Builds each twin's tree, and checks its root against the twin's record."""
         leaf_count = 0
         for twin in twins(self._chain):
-            leaves = twin_leaves(self._chain.scan, twin.twin_id)
+            # One record at a time: a writer can give a twin gigabytes of values.
+            records = leaf_records(self._chain.scan, twin.twin_id)
+            changes = [leaf_change(*twin_leaf(key, raw)) for key, raw in records]
             writer = PageWriter(self._pages, twin.property_height)
-            changes = [leaf_change(*leaf) for leaf in leaves.values()]
             if writer.change_twin(twin.twin_id, EMPTY, 0, changes) != twin.property_root:
                 raise snapshot_invalid(f"the properties of twin {twin.twin_id} are wrong")
             self._put(_page_changes(writer.pages))
-            leaf_count += len(leaves)
+            leaf_count += len(changes)
         if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of unknown twins")
 
