@@ -25,6 +25,7 @@ from twinledger.ledger.receipt import (
 )
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.rules.deciding import Budget, transaction_budget
 
 
 class BlockJudge:
@@ -61,7 +62,7 @@ class BlockJudge:
         self._book = RuleBook(agreed)
         self._rule_pass: RulePass | None = None
         self._work = 0
-        """The work of the transactions so far, with that of their rules."""
+        """The work of the transactions so far, with what they used of their budgets."""
 
     def has_room_for(self, prepared: Prepared) -> bool:
         """Returns whether the block's work so far leaves room for a transaction's own work.
@@ -104,11 +105,14 @@ class BlockJudge:
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
     ) -> bytes:
         """Applies all operations and the rules after them, on an overlay that a failure drops."""
-        draft = Overlay(self.draft)
+        draft, budget = Overlay(self.draft), transaction_budget(self._agreed.limits)
         events: list[Event] = []
-        error = self._state.attempt(self._apply, draft, index, transaction, authors, events)
-        rules = self._end_rule_pass(transaction, authors[0])
+        error = self._state.attempt(self._apply, draft, index, transaction, authors, events, budget)
+        rules, self._rule_pass = self._rule_pass, None
+        self._count_work(transaction, authors[0], budget)
         if error is not None:
+            if rules is None and error.code is Code.RULE_TOO_COSTLY:  # before any rule ran
+                error = LedgerError(Code.TOO_MUCH_REPLACED, f"that is work beyond {budget.limit:,}")
             self.note_fault(transaction.id, error)
             failed = len(events) if rules is None else rules.failed_operation
             author, detail = authors[0].identity, stored_detail(error.detail)
@@ -124,17 +128,14 @@ class BlockJudge:
         self.refusals.extend(rules.refusals)
         return encode_receipt(transaction.id, Outcome.COMMITTED, events, rules.effects)
 
-    def _end_rule_pass(self, transaction: Transaction, author: IdentityRecord) -> RulePass | None:
-        """Returns the transaction's pass over the rules, if it had one, and counts its work."""
-        rules, self._rule_pass = self._rule_pass, None
+    def _count_work(self, transaction: Transaction, author: IdentityRecord, budget: Budget) -> None:
+        """Counts an executed transaction's work, also if it was rejected."""
         work = self.work.get(author.identity)
         if work is None:
             work = self.work[author.identity] = AuthorWork(author)
         work.own += transaction.work
-        if rules is not None:
-            work.rules += rules.budget.used
-            self._work += rules.budget.used
-        return rules
+        work.rules += budget.used
+        self._work += budget.used
 
     def _apply(
         self,
@@ -143,6 +144,7 @@ class BlockJudge:
         transaction: Transaction,
         authors: tuple[IdentityRecord, ...],
         events: list[Event],
+        budget: Budget,
     ) -> None:
         """Applies the operations in order and then the rules, and appends their events."""
         authors_may_differ = False
@@ -160,21 +162,24 @@ class BlockJudge:
                 authors,
                 index,
                 operation_index,
+                budget,
             )
             events.append(operation.kind.apply(draft, operation.value, context))
             authors_may_differ = operation.kind.may_end_keys
             if authors_may_differ:
                 self._identities.clear()
-        self._apply_rules(draft, context, events)
+        self._apply_rules(draft, context, events, budget)
 
-    def _apply_rules(self, draft: Overlay, context: Context, events: list[Event]) -> None:
+    def _apply_rules(
+        self, draft: Overlay, context: Context, events: list[Event], budget: Budget
+    ) -> None:
         book = self._book
         if changes_rules(events):
             # The transaction may yet be rejected, so nothing that it reads may be remembered.
             book, self._book = RuleBook(self._agreed), RuleBook(self._agreed)
         changed = changed_twins(book, draft, events)
         if changed:
-            self._rule_pass = RulePass(self._state, book, self.draft, context, events)
+            self._rule_pass = RulePass(self._state, book, self.draft, context, events, budget)
             self._rule_pass.run(draft, changed)
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> bytes:

@@ -90,7 +90,10 @@ class Update(NamedTuple):
 
 @dataclass(init=False, slots=True)
 class AuthorWork:
-    """The work of the transactions that one first author has in a block, and of their rules."""
+    """The work of the transactions that one first author has in a block, and of their rules.
+
+    The work of replacing large records counts with the rules: it too is known only afterwards.
+    """
 
     author: IdentityRecord
     own: int

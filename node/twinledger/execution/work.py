@@ -6,9 +6,10 @@ kind of operation states these amounts, in microseconds of an ordinary machine (
 hostile`` measures them). So the agreed ``max_block_work`` bounds the time of every block, even one
 from a hostile leader. The sum is in the registry of operations, because clients need it too.
 
-Only the work of rules depends on the state. It is counted while they run (``execution.rules``), up
-to half of ``max_block_work`` for one transaction, and a block that has used up its work ends. So a
-block takes at most one and a half times that limit.
+Only the work of rules (``execution.rules``) and of replacing large records (``twins.change``)
+depends on the state. It is counted as it arises, up to half of ``max_block_work`` for one
+transaction, and a block that has used up its work ends. So a block takes at most one and a half
+times that limit.
 """
 
 from __future__ import annotations

@@ -26,6 +26,7 @@ from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import Origin, TwinRecord, leaf_origin
+from twinledger.twins.rules.deciding import transaction_budget
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import COMMAND, Readers, kind_of, leaf_position, twin_leaves
 from twinledger.twins.totals import TOTALS
@@ -196,6 +197,7 @@ def _context(update: Update) -> Context:
         authors=tuple([IdentityRecord(name, b"", Role.DEVICE) for name in origin.authors]),
         transaction_index=origin.index,
         operation_index=update.operation_index,
+        budget=transaction_budget(WIDEST_LIMITS),
         replayed=True,
         effect_id=update.effect_id,
     )

@@ -1,6 +1,8 @@
-"""The steps that all updates of a twin share: the origin, and the next version."""
+"""The steps that all updates of a twin share: the origin, the work, and the next version."""
 
 from __future__ import annotations
+
+from typing import Final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import Timestamp
@@ -10,6 +12,11 @@ from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord, encode_origin
 from twinledger.twins.tree import leaf_salt
+
+_REPLACED_BYTES: Final = 2_048
+_REPLACED_WORK: Final = 16
+"""The cost of so many bytes. An operation's own work covers a smaller record, and the smallest
+budget covers the largest value, so every property can be deleted."""
 
 
 def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:
@@ -30,6 +37,16 @@ def chained_salt(context: Context, key: bytes, previous: bytes | None) -> bytes:
     Whoever sees only this transaction must not be able to test guesses about the rest.
     """
     return leaf_salt(context.salt, context.operation_index, key + (previous or b""))
+
+
+def charge_for_replacing(context: Context, record: bytes) -> None:
+    """Counts the size of a record that an operation replaces or deletes as work.
+
+    A node reads the record and stores a copy for earlier heights, all of a block's in one batch.
+    Without this, a few bytes that delete many large values would exhaust every node's memory.
+    """
+    if len(record) >= _REPLACED_BYTES:
+        context.budget.charge(len(record) // _REPLACED_BYTES * _REPLACED_WORK)
 
 
 def store_update(

@@ -21,7 +21,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateDraft, StateView, last_of_leaf, split_leaf
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.change import chained_salt
+from twinledger.twins.change import chained_salt, charge_for_replacing
 from twinledger.twins.records import Origin
 
 REQUESTS: Final = b"command/"
@@ -182,9 +182,11 @@ def store_list(
     state.put(key, _LIST_FORM.encode("\n".join(lines), chained_salt(context, key, state.get(key))))
 
 
-def drop_commands(state: StateDraft, twin_id: TwinId) -> None:
+def drop_commands(state: StateDraft, twin_id: TwinId, context: Context) -> None:
     """Deletes all requests of a twin, and their list."""
     if listed := load_list(state, twin_id):
         state.delete(REQUEST_LISTS + twin_id.encode())
         for each in listed:
-            state.delete(command_key(twin_id, each.name, each.number))
+            key = command_key(twin_id, each.name, each.number)
+            charge_for_replacing(context, state.get(key) or b"")
+            state.delete(key)

@@ -34,6 +34,7 @@ from twinledger.ledger.receipt import Event
 from twinledger.ledger.state import Record
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.rules.deciding import transaction_budget
 
 DAY_US = 86_400_000_000
 
@@ -127,9 +128,9 @@ class World:
             operation = replace(operation, endorsement=self.endorsement(name, operation))
         before = dict(self.leaves)
         agreed, unused = load_consortium(self), TransactionId(bytes(32))
-        context = Context(
-            self.chain_id, agreed, self.height, self.time_us, unused, bytes(16), (author,), 0, 0
-        )
+        position = (self.chain_id, agreed, self.height, self.time_us)
+        budget = transaction_budget(agreed.limits)
+        context = Context(*position, unused, bytes(16), (author,), 0, 0, budget)
         kind_name = "ReplaceNode" if isinstance(operation, BringNode) else type(operation).__name__
         (kind,) = [kind for kind in KINDS.values() if kind.message.__name__ == kind_name]
         try:

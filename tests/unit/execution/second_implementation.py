@@ -35,6 +35,10 @@ class RefusedError(Exception):
     """A rule of the page does not hold."""
 
 
+class RejectedError(Exception):
+    """Rejects the transaction, also from within a firing."""
+
+
 def need(holds: object) -> None:
     if not holds:
         raise RefusedError
@@ -1312,7 +1316,7 @@ class Ledger:
                 try:
                     outcome = [transaction.id, "COMMITTED", transaction.execute()]
                     self.state, new_set = transaction.state, new_set or transaction.new_set
-                except (RefusedError, struct.error):
+                except (RefusedError, RejectedError, struct.error):
                     outcome = [transaction.id, "REJECTED", []]
                 all_work += transaction.rule_work
             receipts.append(encode([1, *outcome]))
@@ -1422,7 +1426,7 @@ class Transaction:
         self.agreed = ledger.agreed  # the consortium before the block
         self.id, self.body, self.operation = domain("transaction", raw), body, 0
         self.authors: list[Author] = []
-        self.new_set, self.rule_work = False, 0
+        self.new_set, self.rule_work, self.most_work = False, 0, limits["max_block_work"] // 2
         self.history_id, self.salt = self.id, body.salt  # an effect has its own
 
     def execute(self) -> list[Event]:
@@ -1441,6 +1445,15 @@ class Transaction:
                     if member != old["members"][name]:
                         self.count_own_change(name)
         return events
+
+    def pay(self, work: int) -> None:
+        self.rule_work += work
+        if self.rule_work > self.most_work:
+            self.rule_work = self.most_work
+            raise RejectedError
+
+    def pay_for_replacing(self, key: str) -> None:
+        self.pay(len(self.state.get(key, b"")) // 2048 * 16)
 
     def put(self, key: str, value: Any) -> None:
         self.state[key] = encode(value)
@@ -1512,17 +1525,19 @@ class Transaction:
 
     def change(self, m: Any, record: Map) -> None:
         before = record["properties"]
+        maps = [each for each in m.changes if each.set.HasField("map_value")]
+        need(not any(self.is_guarded_below(m.twin_id, f"{section_of(c)}/{c.path}") for c in maps))
         for change in m.changes:
             name = f"{section_of(change)}/{change.path}"
             key, how = f"property/{m.twin_id}/{name}", change.WhichOneof("change")
             old = get(self.state, key)
+            self.pay_for_replacing(key)
             if how == "delete":
                 need(old)
                 del self.state[key]
                 record["properties"] -= 1
                 continue
             value = value_of(getattr(change, how))
-            need(type(value) is not dict or not self.is_guarded_below(m.twin_id, name))
             if old is None:
                 private = self.contents_meeting(m.twin_id, name)
                 need(not self.meets(key) and not any(each["readers"] for each in private))
@@ -1628,8 +1643,10 @@ class Transaction:
         self.need_right(TRANSFER, m.twin_id, record, "")
         need(m.new_owner in load_consortium(self.state)["members"])
         need(m.new_owner != record["owner"] and self.speaks(m.new_owner, 1, 2))
-        for key in (*self.requests(m.twin_id), f"command-list/{m.twin_id}"):
-            self.state.pop(key, None)
+        for key in self.requests(m.twin_id):
+            self.pay_for_replacing(key)
+            del self.state[key]
+        self.state.pop(f"command-list/{m.twin_id}", None)
         return self.update(m.twin_id, record | {"owner": m.new_owner}, "TWIN_TRANSFERRED")
 
     # "Commands"

@@ -281,6 +281,12 @@ def under_rule(chain: Chain, text: str) -> bytes:
     return chain.sign(update("pump", set_("x", [0] * 100)))
 
 
+def replacing_too_much(chain: Chain) -> bytes:
+    chain.submit(update("pump", set_("x", bytes(100_000))))
+    chain.limit(replace(LIMITS, max_block_work=1_000))
+    return chain.sign(update("pump", delete("x")))
+
+
 def not_offered(chain: Chain) -> bytes:
     adopt(chain, 'when x < 0 then create "Order" related by concerns')
     return chain.sign(accept_rule("utility/rule", 1), by=[MAKER])
@@ -309,6 +315,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.GUARDED_PART: whole_map,
     Code.RULE_NOT_ACCEPTED: lambda chain: after(chain, [ADD_RULE], disable_rule("utility/rule")),
     Code.RULE_WITHDRAWN: lambda chain: after(chain, [ADD_RULE, WITHDRAW_RULE], WITHDRAW_RULE),
+    Code.TOO_MUCH_REPLACED: replacing_too_much,
     Code.RULE_NOT_OFFERED: not_offered,
     Code.TOO_MANY_ACCEPTED: one_rule_more,
     Code.RULE_VIOLATED: lambda chain: under_rule(chain, "require x == 1"),

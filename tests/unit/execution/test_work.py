@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain
-from tests.unit.ledger.wire import admit, create, set_, update
+from tests.unit.ledger.wire import admit, create, delete, set_, update
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
@@ -74,6 +74,14 @@ def test_every_operation_fits_the_smallest_budget():
     authors = RANGES["max_authors"][1] * registry._AUTHOR_WORK
     dearest = max(kind.work for kind in KINDS.values()) + registry._TRANSACTION_WORK + authors
     assert dearest <= RANGES["max_block_work"][0]
+
+
+def test_the_largest_value_can_be_deleted_under_the_smallest_budget():
+    size = RANGES["max_transaction_bytes"][1]
+    chain = lenient(replace(DEFAULT_LIMITS, max_transaction_bytes=size))
+    assert chain.submit(create("a", set_("b", bytes(size - 1_000)))).committed
+    chain.limit(replace(DEFAULT_LIMITS, max_block_work=RANGES["max_block_work"][0]))
+    assert chain.submit(update("a", delete("b"))).committed
 
 
 def test_the_page_of_formats_has_every_weight():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Protocol
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, Member
@@ -11,6 +11,14 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId
+
+
+class WorkBudget(Protocol):
+    """Counts the work of a transaction that does not follow from its bytes (``execution.work``)."""
+
+    def charge(self, work: int) -> None:
+        """Counts work, or raises a LedgerError if there is too much."""
+        ...
 
 
 class Context:
@@ -27,6 +35,7 @@ class Context:
         authors: The transaction's authors, as registered now; none of them is revoked.
         transaction_index: The transaction's position in the block.
         operation_index: The operation's position in the transaction.
+        budget: The transaction's budget for work that depends on the state.
         history_id: The id that a twin's history has for the operation: that of its effect if a rule
             generated it, else that of its transaction.
         replayed: Whether the ledger has committed the operation, and a reader applies it again to
@@ -37,6 +46,7 @@ class Context:
     __slots__ = (
         "agreed",
         "authors",
+        "budget",
         "chain_id",
         "height",
         "history_id",
@@ -59,6 +69,7 @@ class Context:
         authors: tuple[IdentityRecord, ...],
         transaction_index: int,
         operation_index: int,
+        budget: WorkBudget,
         *,
         replayed: bool = False,
         effect_id: bytes = b"",
@@ -72,6 +83,7 @@ class Context:
         self.authors: Final = authors
         self.transaction_index: Final = transaction_index
         self.operation_index: Final = operation_index
+        self.budget: Final = budget
         self.history_id: Final[bytes] = effect_id or transaction_id
         self.replayed: Final = replayed
 

@@ -16,7 +16,7 @@ from twinledger.ledger.state import Overlay
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import CAUSES, acting_identity, transaction_budget
+from twinledger.twins.rules.deciding import CAUSES, acting_identity
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
 _BYTES_PER_WORK: Final = 8
@@ -77,15 +77,11 @@ class RuleBook:
     """A cache of the rules in a block's state. It changes no outcome, and no charge of work.
 
     It is out of date after events for which `changes_rules` is true.
-
-    Attributes:
-        work_max: The work that rules may cause after one transaction.
     """
 
-    __slots__ = ("_accepted", "_agreed", "_none", "_rules", "work_max")
+    __slots__ = ("_accepted", "_agreed", "_none", "_rules")
 
     def __init__(self, agreed: Consortium) -> None:
-        self.work_max: Final[int] = transaction_budget(agreed.limits).limit
         self._agreed: Final = agreed
         self._accepted: Final[dict[str, _Accepted]] = {}
         self._rules: Final[dict[str, ActiveRule | None]] = {}

@@ -102,17 +102,22 @@ class RulePass:
     """The rules after one transaction.
 
     Attributes:
-        budget: The work that they caused, which counts even if the transaction is rejected.
         effects: The canonical effects, in order.
         refusals: The reason for each RULE_FAILED.
         failed_operation: The operation that is named if the pass rejects the transaction.
     """
 
     def __init__(
-        self, own: OwnState, book: RuleBook, before: Overlay, context: Context, events: list[Event]
+        self,
+        own: OwnState,
+        book: RuleBook,
+        before: Overlay,
+        context: Context,
+        events: list[Event],
+        budget: Budget,
     ) -> None:
         """Takes the state before the transaction, its last context, and its events to add to."""
-        self.budget = Budget(book.work_max)
+        self._budget = budget
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
         self.failed_operation = context.operation_index
@@ -150,23 +155,23 @@ class RulePass:
     def _bind(self, state: Overlay, changed: Changed) -> _Bound:
         rules = []
         for name in changed.accepted:
-            self.budget.charge(_RULE_WORK)
+            self._budget.charge(_RULE_WORK)
             rule = self._book.find(state, name)
             if rule is not None:
                 if rule.paid_by != self._context.transaction_index:
                     rule.paid_by = self._context.transaction_index
-                    self.budget.charge(rule.work)
+                    self._budget.charge(rule.work)
                 rules.append(rule)
         twin = changed.twin
         policy = policy_of_leaf(state.get(policy_key(twin.twin_id)))
         if policy is not NO_POLICY:
-            self.budget.charge(_POLICY_WORK)
+            self._budget.charge(_POLICY_WORK)
         return _Bound(changed, rules, Access(twin.owner, policy, self._context.time_us))
 
     def _inputs(self, state: Overlay, bound: _Bound, rule: ActiveRule) -> Inputs:
-        if self.budget.used > _BRIEF_WORK:
+        if self._budget.used > _BRIEF_WORK:
             offer_interpreter_lock()
-        return Inputs(state, bound.twin, bound.access, rule, self.budget)
+        return Inputs(state, bound.twin, bound.access, rule, self._budget)
 
     # derive
 
@@ -179,7 +184,7 @@ class RulePass:
         definition, inputs = rule.definition, self._inputs(state, bound, rule)
         value: object = MISSING
         try:
-            value = self.budget.evaluate(definition.expression, inputs.read, self._context.time_us)
+            value = self._budget.evaluate(definition.expression, inputs.read, self._context.time_us)
         except EvaluationError as error:
             if not error.missing:
                 self._record_failure(rule, bound, _rule_error(error))
@@ -209,7 +214,7 @@ class RulePass:
         inputs, path = self._inputs(state, bound, rule), rule.definition.path
         stored = _encoded_value(inputs, path)
         if value is not MISSING:
-            charge_for_value(value, self._context.limits.max_value_depth, self.budget)
+            charge_for_value(value, self._context.limits.max_value_depth, self._budget)
         if stored == (b"" if value is MISSING else encode(value)):
             return
         firing = self._new_firing(bound, rule, inputs)
@@ -230,7 +235,7 @@ class RulePass:
         definition, now_us = rule.definition, self._context.time_us
         inputs = self._inputs(state, bound, rule)
         try:
-            if not is_true(definition.expression, inputs.read, now_us, self.budget):
+            if not is_true(definition.expression, inputs.read, now_us, self._budget):
                 return
         except EvaluationError as error:
             failed = _Firing(rule, bound, self._cause(bound, now_us), b"")
@@ -254,11 +259,11 @@ class RulePass:
         if find_twin(earlier, bound.twin.twin_id) is None:
             return when_new
         read = inputs.at(earlier).read
-        return holds(rule.definition.expression, read, self._context.time_us, self.budget)
+        return holds(rule.definition.expression, read, self._context.time_us, self._budget)
 
     def _new_firing(self, bound: _Bound, rule: ActiveRule, inputs: Inputs) -> _Firing:
         context, definition, twin = self._context, rule.definition, bound.twin
-        self.budget.charge(_FIRING_WORK)
+        self._budget.charge(_FIRING_WORK)
         before = inputs.at(self._before)
         time_us = inputs.time_of_cause(definition.expression.paths, before, context.time_us)
         # An author who may only write knows the salt, but neither the history nor others' records.
@@ -268,7 +273,7 @@ class RulePass:
 
     def _cause(self, bound: _Bound, time_us: int) -> Cause:
         context = self._context
-        return Cause(bound.twin.twin_id, time_us, context.time_us, context.limits, self.budget)
+        return Cause(bound.twin.twin_id, time_us, context.time_us, context.limits, self._budget)
 
     def _fire(self, state: Overlay, firing: _Firing) -> None:
         mark = self._mark()
@@ -298,12 +303,12 @@ class RulePass:
 
     def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
         """Gives another member's rules a share of the work, or they could reject the cause."""
-        whole = self.budget
-        share = self.budget = Budget(whole.limit // _SHARES)
+        whole = self._budget
+        share = self._budget = Budget(whole.limit // _SHARES)
         try:
             refusal = self._own.attempt(self._follow_effects, state, changed, earlier)
         finally:
-            self.budget = whole
+            self._budget = whole
         whole.charge(share.used)
         if refusal is not None and refusal.code is Code.RULE_TOO_COSTLY:
             raise LedgerError(Code.RULE_ERROR, f"the rules of {changed.twin.twin_id} cost too much")
@@ -318,7 +323,7 @@ class RulePass:
             if rule.definition.kind is not RuleKind.REQUIRE:
                 continue
             condition, inputs = rule.definition.expression, self._inputs(state, bound, rule)
-            if holds(condition, inputs.read, self._context.time_us, self.budget):
+            if holds(condition, inputs.read, self._context.time_us, self._budget):
                 continue
             if earlier is None or self._held(earlier, inputs, bound, rule, when_new=True):
                 paths = ", ".join(condition.paths) or "nothing"
@@ -335,7 +340,7 @@ class RulePass:
             salt = leaf_salt(firing.seed, index, b"effect")
             effect = Effect.of(cause.transaction_id, index, rule.name, salt, message)
             # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
-            self.budget.charge(len(effect.raw) + work_of_operations([operation], 1))
+            self._budget.charge(len(effect.raw) + work_of_operations([operation], 1))
             context = Context(
                 cause.chain_id,
                 cause.agreed,
@@ -346,6 +351,7 @@ class RulePass:
                 (rule.author,),
                 cause.transaction_index,
                 index,
+                self._budget,
                 effect_id=effect.id,
             )
             event = operation.kind.apply(state, operation.value, context)
@@ -354,7 +360,7 @@ class RulePass:
 
     def _record_failure(self, rule: ActiveRule, bound: _Bound, error: LedgerError) -> None:
         _raise_if_final(error)
-        self.budget.charge(_FIRING_WORK)
+        self._budget.charge(_FIRING_WORK)
         index, position = self._context.transaction_index, len(self._events)
         detail = stored_detail(error.detail)
         self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))

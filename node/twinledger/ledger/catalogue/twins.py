@@ -94,6 +94,11 @@ TWINS: dict[Code, Entry] = {
         "Delete properties, or split the thing into several related twins.",
         STATE,
     ),
+    Code.TOO_MUCH_REPLACED: Entry(
+        "The transaction would replace or delete too many large values at once",
+        "Spread its changes over several transactions.",
+        STATE,
+    ),
     Code.INCREMENT_OVERFLOW: Entry(
         "The sum is too large to be stored without loss",
         "Set the property to a value that leaves room.",

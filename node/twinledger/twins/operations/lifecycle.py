@@ -21,7 +21,7 @@ from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
-from twinledger.twins.change import encoded_origin, store_update
+from twinledger.twins.change import charge_for_replacing, encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard, require_keeper, rules_work
@@ -316,6 +316,8 @@ def _apply_changes(
         previous = state.get(key)
         if previous is None:
             _require_public(state, guard, change)
+        else:
+            charge_for_replacing(context, previous)
         if change.kind is Action.DELETE:
             if previous is None:
                 raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} has no {change.label}")

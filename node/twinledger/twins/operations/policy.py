@@ -218,7 +218,8 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     if operation.new_owner == twin.owner:
         raise LedgerError(Code.ALREADY_OWNER, f"{twin.twin_id} belongs to {twin.owner}")
     require_keeper(context, operation.new_owner, f"accepting {twin.twin_id}")
-    drop_commands(state, twin.twin_id)  # or the new owner's devices would obey the former owner
+    # Or the new owner's devices would obey the former owner.
+    drop_commands(state, twin.twin_id, context)
     handed = replace(twin, owner=operation.new_owner)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 

@@ -41,7 +41,7 @@ Read: TypeAlias = Callable[[str], object]
 
 @final
 class Budget:
-    """The work that rules may cause after one transaction, in the unit of ``execution.work``."""
+    """The work that a transaction may cause through the state, in the unit of `execution.work`."""
 
     __slots__ = ("limit", "used")
 
@@ -75,7 +75,7 @@ class Budget:
 
 
 def transaction_budget(limits: Limits) -> Budget:
-    """Returns the budget of all rules after one transaction."""
+    """Returns the budget of one transaction: for its rules, and the records that it replaces."""
     return Budget(limits.max_block_work // 2)
 
 

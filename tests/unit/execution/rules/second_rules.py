@@ -19,6 +19,7 @@ from tests.unit.execution.second_implementation import (
     Ledger,
     Map,
     RefusedError,
+    RejectedError,
     State,
     Timestamp,
     Transaction,
@@ -40,10 +41,6 @@ MISSING: Final = object()
 FAILED: Final = object()
 """The two results of an evaluation that are no value."""
 FIELDS: Final = {bool: "bool", int: "int", float: "double", str: "string", bytes: "bytes"}
-
-
-class RejectedError(Exception):
-    """Rejects the transaction, also from within a firing."""
 
 
 class Rule(NamedTuple):
@@ -133,7 +130,6 @@ class WithRules(RuleOperations):
 
     def execute(self) -> list[Event]:
         self.before, self.paid = dict(self.state), set[str]()
-        self.most_work = self.limits["max_block_work"] // 2
         self.events = super().execute()
         heads = {each: self.record_of(each)["history"] for each in self.changed(self.events)}
         try:
@@ -154,12 +150,6 @@ class WithRules(RuleOperations):
 
     def changed(self, events: list[Event]) -> list[str]:
         return list(dict.fromkeys(event[1] for event in events if event[0] in CHANGES))
-
-    def pay(self, work: int) -> None:
-        self.rule_work += work
-        if self.rule_work > self.most_work:
-            self.rule_work = self.most_work
-            raise RejectedError
 
     # "Reading a twin"
 

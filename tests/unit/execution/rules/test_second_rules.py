@@ -34,7 +34,13 @@ from tests.unit.ledger.wire import (
     update,
 )
 from tests.unit.twins.models.build import model, prop
-from twinledger.client.operations import accept_rule, add_rule, disable_rule, register_model
+from twinledger.client.operations import (
+    accept_rule,
+    add_rule,
+    disable_rule,
+    register_model,
+    send_command,
+)
 from twinledger.consensus import EntryKind
 from twinledger.consortium.governance.proposals import count as proposal_count
 from twinledger.execution.results import Execution
@@ -316,6 +322,24 @@ def test_both_reject_costly_rules_and_leave_the_same_transactions_over(limit: in
     made = [create(f"t{n}", set_("x", [1] * size), model=MODEL) for n, size in enumerate(sizes)]
     assert chain.outcome(made[1]) == chain.outcome(*made[2:5]) == "RULE_TOO_COSTLY"
     assert chain.append(*map(chain.sign, made))[-1].outcome == "BLOCK_FULL"
+
+
+def test_both_count_the_large_records_that_operations_and_effects_replace():
+    chain, paths = Weighing(replace(DEFAULT_LIMITS, max_block_work=20_000)), "abcdef"
+    chain.submit(create("t", set_("x", 0), model=MODEL))
+    for path in paths:
+        chain.submit(update("t", set_(path, bytes(220_000))))
+    emptied = [set_(path, 0) for path in paths]
+    assert chain.outcome(update("t", *emptied)) == "TOO_MUCH_REPLACED"
+    refused = [chain.sign(update("t", *emptied[:5], delete("none"), emptied[5])) for _ in range(4)]
+    outcomes = [each.outcome for each in chain.append(*refused)]
+    assert outcomes == [*["PROPERTY_NOT_FOUND"] * 3, "BLOCK_FULL"]
+    adopt(chain, "when x > 0 then set d = 0, e = 0, f = 0")
+    assert chain.outcome(update("t", set_("x", 1), *emptied[:3])) == "RULE_TOO_COSTLY"
+    assert fired(chain.submit(update("t", set_("x", 1), delete("a")))) == ["utility/rule@1 t"]
+    chain.submit(send_command("t", "go", bytes(8_000), deadline=chain.now_us + 1))
+    assert chain.submit(transfer("t", "maker"), by=BOTH).committed
+    assert [each.rules for each in chain.newest.work] == [4 * 16]
 
 
 def prepared(*bodies: str) -> Chain:
