@@ -13,7 +13,7 @@ from twinledger.devnet.creation import PORTS_VARIABLE
 PORTS = range(10_000, 32_000)
 LASTING = frozenset({"plant", "rig", "served"})
 """The fixtures whose nodes run until the session ends."""
-LONGEST = ("test_pages.py", "test_pythons.py", "test_walks.py", "test_hostile_member.py")
+LONGEST = ("test_pages.py", "test_walks.py", "test_hostile_member.py")
 """The files that take longest with --full. Their tests share no nodes."""
 
 
