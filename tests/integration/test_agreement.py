@@ -11,11 +11,11 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from tests.integration.accounts import one_leader, same_head
 from tests.integration.calling import calling_as
+from tests.integration.devnets import new_devnet
 from tests.transport_keys import channel
 from twinledger.client import TransactionReceipt, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 from twinledger.devnet.status import view_nodes
 
@@ -24,11 +24,8 @@ TIMES = 100
 
 @pytest.fixture(scope="module")
 def all_nodes(tmp_path_factory) -> Iterator[Devnet]:
-    made = Devnet(create(tmp_path_factory.mktemp("agreement") / "devnet", 4))
-    try:
+    with new_devnet(tmp_path_factory.mktemp("agreement") / "devnet", 4) as made:
         yield made
-    finally:
-        made.down()
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ from typing import Any, Final, cast
 import grpc
 
 from tests.integration.calling import calling_as
+from tests.integration.devnets import new_devnet
 from tests.memory import peak_memory
 from tests.transport_keys import channel
 from twinledger.client import Identity, connect
@@ -14,7 +15,6 @@ from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.profile import TrustedNode
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
 from twinledger.node.calls.methods import LISTS, TRANSACTIONS
@@ -35,11 +35,8 @@ MESSAGES: Final = {
 
 
 def test_a_device_that_sends_big_messages_is_refused_and_others_are_served(tmp_path: Path) -> None:
-    devnet = Devnet(create(tmp_path / "devnet", 3))
-    try:
+    with new_devnet(tmp_path / "devnet", 3) as devnet:
         asyncio.run(attack(devnet))
-    finally:
-        devnet.down()
 
 
 async def attack(devnet: Devnet) -> None:

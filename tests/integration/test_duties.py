@@ -19,13 +19,13 @@ from tests.integration.accounts import (
     same_head,
 )
 from tests.integration.commands import run
+from tests.integration.devnets import running_devnet
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.v1.ledger_service_pb2 import SubmitRequest
 
@@ -34,12 +34,8 @@ CALLS = 4
 
 @pytest.fixture(scope="module")
 def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
-    net = Devnet(create(tmp_path_factory.mktemp("duties") / "devnet", 4))
-    try:
-        asyncio.run(net.up())
+    with running_devnet(tmp_path_factory.mktemp("duties") / "devnet", 4) as net:
         yield net
-    finally:
-        net.down()
 
 
 @asynccontextmanager

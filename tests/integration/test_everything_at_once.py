@@ -19,6 +19,7 @@ from tests.integration.accounts import (
     more_acknowledged,
     same_head,
 )
+from tests.integration.devnets import new_devnet
 from tests.integration.test_connections import idle
 from tests.integration.test_floods import FLOODER, flood
 from tests.lengths import by_length
@@ -28,7 +29,6 @@ from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.operations import Operation, put_rule, rule
 from twinledger.credentials.channels import open_channel
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
@@ -47,11 +47,8 @@ GREATEST: Final = 2**64 - 1
 
 
 def test_four_nodes_survive_all_faults_at_once(tmp_path: Path) -> None:
-    devnet = Devnet(create(tmp_path / "devnet", 4))
-    try:
+    with new_devnet(tmp_path / "devnet", 4) as devnet:
         asyncio.run(bear(devnet, devnet.layout))
-    finally:
-        devnet.down()
 
 
 async def bear(devnet: Devnet, layout: Layout) -> None:

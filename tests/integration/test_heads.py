@@ -17,6 +17,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
+from tests.integration.devnets import new_devnet
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.records.chain import NodeStatus
@@ -46,11 +47,8 @@ KEPT_HEIGHTS = 64
 def all_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
     """Five members: the certificate quorum is four, Raft's majority three."""
     settings = {"storage": {"kept_heights": KEPT_HEIGHTS}}
-    made = Devnet(create(tmp_path_factory.mktemp("heads") / "devnet", 5, settings=settings))
-    try:
+    with new_devnet(tmp_path_factory.mktemp("heads") / "devnet", 5, settings=settings) as made:
         yield made
-    finally:
-        made.down()
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import WITHIN_S, same_head
+from tests.integration.devnets import new_devnet
 from tests.unit.consortium.governed import join_of
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
@@ -14,7 +15,6 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.operations import Operation, bring_node, propose, vote
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName, MemberName
@@ -24,11 +24,8 @@ KEY = SigningKey.generate()
 
 
 def test_no_transaction_of_a_client_stops_a_node(tmp_path: Path) -> None:
-    devnet = Devnet(create(tmp_path / "devnet", 4))
-    try:
+    with new_devnet(tmp_path / "devnet", 4) as devnet:
         asyncio.run(attack(devnet, devnet.layout))
-    finally:
-        devnet.down()
 
 
 async def attack(devnet: Devnet, layout: Layout) -> None:

@@ -9,9 +9,8 @@ from typing import Any
 
 import pytest
 
+from tests.integration.devnets import new_devnet
 from tests.lengths import endurance
-from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 
 ROUNDS = endurance(full=2, soak=4)
 
@@ -68,15 +67,12 @@ def test_libraries_threads_warnings_and_uncaught_exceptions_all_log_json(tmp_pat
 
 @pytest.mark.full
 def test_ordinary_restarts_log_only_json_and_no_error(tmp_path: Path) -> None:
-    net = Devnet(create(tmp_path / "D", 4, settings={"storage": {"min_free_mib": 1}}))
-    try:
+    with new_devnet(tmp_path / "D", 4, settings={"storage": {"min_free_mib": 1}}) as net:
         for _ in range(ROUNDS):
             asyncio.run(net.up())
             asyncio.run(net.restart("leader"))
             asyncio.run(net.restart("sensors-1"))
             assert net.down().killed == ()
-    finally:
-        net.down()
     for node in net.layout.nodes:
         lines = parsed(net.process(node).log.read_text())
         assert [line for line in lines if line["level"] not in ("info", "warning")] == []

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import WITHIN_S, Accounts, check_node, load, same_head
+from tests.integration.devnets import new_devnet
 from tests.lengths import endurance
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.process import PROGRAM
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
@@ -97,16 +97,13 @@ def test_nodes_on_different_pythons_certify_one_history(tmp_path: Path) -> None:
     pythons = [each.stdout.splitlines()[-1] for each in built if each.returncode == 0]
     if not pythons:
         pytest.skip("this machine has no second Python that can run a node")
-    devnet = Devnet(create(tmp_path / "D", 4))
-    try:
+    with new_devnet(tmp_path / "D", 4) as devnet:
         for node, python in zip(devnet.layout.nodes, pythons, strict=False):
             devnet.process(node).start(("-c", SWITCH, python, *PROGRAM))
         asyncio.run(devnet.up())  # starts the remaining nodes on this Python
         for node, python in zip(devnet.layout.nodes, pythons, strict=False):
             assert Path(f"/proc/{devnet.process(node).pid}/exe").samefile(python)
         asyncio.run(write_and_compare(devnet))
-    finally:
-        devnet.down()
 
 
 async def write_and_compare(devnet: Devnet) -> None:

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import Accounts, check_counters, check_node, load, same_head
+from tests.integration.devnets import running_devnet
 from tests.integration.pages import OPERATIONS, Terminal, blocks_of, terminal_in
 from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, profile_path
 
 CALLS = 4
@@ -26,12 +26,8 @@ LOST, NEW = "sensors-1", "sensors-2"
 
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Devnet]:
-    net = Devnet(create(tmp_path / "D", 4, settings={"consensus": {"tick_ms": 200}}))
-    try:
-        asyncio.run(net.up())
+    with running_devnet(tmp_path / "D", 4, settings={"consensus": {"tick_ms": 200}}) as net:
         yield net
-    finally:
-        net.down()
 
 
 @pytest.fixture

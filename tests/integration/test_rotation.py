@@ -11,6 +11,7 @@ import pytest
 
 from tests.integration.accounts import WITHIN_S, same_head
 from tests.integration.commands import answer
+from tests.integration.devnets import new_devnet
 from tests.strange_certificates import of_version_1, of_version_5
 from tests.transport_keys import credential
 from twinledger.cli.shell.connection import Connection, find_target
@@ -20,7 +21,6 @@ from twinledger.client.operations import update_node
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
 from twinledger.maintenance import key_rotation
 from twinledger.maintenance.key_rotation import rotate_signing
@@ -29,11 +29,8 @@ from twinledger.node.configuration import Configuration, load
 
 @pytest.fixture(scope="module")
 def all_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
-    made = Devnet(create(tmp_path_factory.mktemp("rotation") / "devnet", 4))
-    try:
+    with new_devnet(tmp_path_factory.mktemp("rotation") / "devnet", 4) as made:
         yield made
-    finally:
-        made.down()
 
 
 @pytest.fixture

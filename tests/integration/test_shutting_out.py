@@ -19,10 +19,10 @@ from tests.integration.accounts import (
     more_acknowledged,
 )
 from tests.integration.commands import answer, command, vote_out
+from tests.integration.devnets import running_devnet
 from tests.integration.test_censorship import make_leader
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 
 CALLS = 4
@@ -30,12 +30,8 @@ CALLS = 4
 
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Devnet]:
-    net = Devnet(create(tmp_path / "devnet", 4))
-    try:
-        asyncio.run(net.up())
+    with running_devnet(tmp_path / "devnet", 4) as net:
         yield net
-    finally:
-        net.down()
 
 
 def test_the_others_order_without_a_member_that_they_shut_out_and_remove_it(

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import Accounts, check_node, load, same_head
+from tests.integration.devnets import running_devnet
 from tests.integration.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.storage.folder.data_folder import DataFolder
 
@@ -27,12 +27,8 @@ EX_CONFIG = 78
 
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Devnet]:
-    net = Devnet(create(tmp_path / "devnet", 4))
-    try:
-        asyncio.run(net.up())
+    with running_devnet(tmp_path / "devnet", 4) as net:
         yield net
-    finally:
-        net.down()
 
 
 @pytest.mark.full

@@ -10,19 +10,18 @@ import urllib.request
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from tests.integration.connectors.plant import SIGNER, Connector, settings_file
+from tests.integration.devnets import running_devnet
 from tests.integration.single_node import free_address
 from tests.lengths import endurance
 from tests.mosquitto import Device, Mosquitto, find_program
 from tests.user import User
 from twinledger.client import SyncLedger, connect_sync
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.catalogue.steps import Step
 
@@ -74,24 +73,14 @@ PLANT = """
 """
 
 
-@contextmanager
-def running_devnet(folder: Path, node_count: int) -> Iterator[Devnet]:
-    find_program()
-    devnet = Devnet(create(folder / "D", node_count))
-    try:
-        asyncio.run(devnet.up())
-        yield devnet
-    finally:
-        devnet.down()
-
-
 def admin_of(layout: Layout):
     return connect_sync(profile=layout.profile, identity=layout.identity(SIGNER))
 
 
 @pytest.fixture(scope="module")
 def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
-    with running_devnet(tmp_path_factory.mktemp("mqtt"), 1) as devnet:
+    find_program()
+    with running_devnet(tmp_path_factory.mktemp("mqtt") / "D") as devnet:
         User().type("identity", "add", GATEWAY, "--role", "device", "--devnet", devnet.layout.path)
         yield devnet
 
@@ -326,5 +315,6 @@ def test_every_reading_is_recorded_once_through_a_restart_of_each_part(devnet, t
 @pytest.mark.timeout(1800)
 def test_every_reading_is_recorded_once_through_restarts_in_any_order(tmp_path) -> None:
     seconds = endurance(full=45, soak=600)
-    with running_devnet(tmp_path, 4) as devnet:
+    find_program()
+    with running_devnet(tmp_path / "D", 4) as devnet:
         print(restart_everything(devnet, tmp_path, seconds, "5"))

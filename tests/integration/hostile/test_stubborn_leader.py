@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import WITHIN_S, one_leader
+from tests.integration.devnets import running_devnet
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, vote
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.ledger.names import MemberName
 
 STUBBORN = (str(Path(__file__).parents[1] / "stubborn_leader_node.py"),)
@@ -20,12 +20,8 @@ STUBBORN = (str(Path(__file__).parents[1] / "stubborn_leader_node.py"),)
 
 @pytest.mark.full
 def test_a_leader_that_is_voted_out_and_does_not_hand_over_is_replaced(tmp_path: Path) -> None:
-    devnet = Devnet(create(tmp_path / "devnet", 4))
-    try:
-        asyncio.run(devnet.up())
+    with running_devnet(tmp_path / "devnet", 4) as devnet:
         asyncio.run(vote_out_the_leader(devnet))
-    finally:
-        devnet.down()
 
 
 async def vote_out_the_leader(devnet: Devnet) -> None:

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.mirror.mirror_run import MirrorRun, devnet_in
+from tests.integration.devnets import running_devnet
+from tests.integration.mirror.mirror_run import MirrorRun
 from tests.postgres import database_url, postgres  # noqa: F401 - fixtures
 
 
@@ -12,6 +13,6 @@ from tests.postgres import database_url, postgres  # noqa: F401 - fixtures
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MirrorRun]:
     """The mirror of a devnet of one node, as utility/admin. Use twin ids of your own."""
     folder = tmp_path_factory.mktemp("served")
-    with devnet_in(folder / "D") as net, MirrorRun(net.layout, folder / "mirror") as mirror:
+    with running_devnet(folder / "D") as net, MirrorRun(net.layout, folder / "mirror") as mirror:
         mirror.wait_for(1)
         yield mirror

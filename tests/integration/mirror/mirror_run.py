@@ -1,6 +1,6 @@
 """A real `twinledger mirror run` beside a devnet. The fixture `served` (conftest.py) shares one.
 
-with devnet_in(folder) as net, MirrorRun(net.layout, folder / "mirror") as mirror:
+with running_devnet(folder) as net, MirrorRun(net.layout, folder / "mirror") as mirror:
     receipt = submit(net.layout, operations.create(...))
     mirror.wait_for(receipt.height)
     mirror.get("/api/v1/twins")
@@ -14,30 +14,16 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Final, Self
 
 from tests.user import WITHIN_S, until
 from twinledger.client import TransactionReceipt, connect
 from twinledger.client.operations import Operation
-from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import Settings, create
 from twinledger.devnet.layout import Layout
 
 _ANNOUNCED: Final = re.compile(r"serves at (\S+)")
-
-
-@contextmanager
-def devnet_in(folder: Path, nodes: int = 1, settings: Settings | None = None) -> Iterator[Devnet]:
-    """Runs a new devnet without a mirror."""
-    net = Devnet(create(folder, nodes, settings=settings))
-    try:
-        asyncio.run(net.up())
-        yield net
-    finally:
-        net.down()
 
 
 def submit(layout: Layout, *operations: Operation, by: str | None = None) -> TransactionReceipt:

@@ -16,6 +16,7 @@ import networkx as nx
 import pytest
 from playwright.sync_api import Page, expect
 
+from tests.integration.devnets import running_devnet
 from tests.integration.mirror import depot
 from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
     PHONE,
@@ -26,7 +27,7 @@ from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
     visit,
 )
 from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
-from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
+from tests.integration.mirror.mirror_run import MirrorRun, submit
 from tests.user import User, until
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX
@@ -373,7 +374,7 @@ def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
 @contextmanager
 def devnet_aside(folder, nodes):
     with ExitStack() as stack:
-        yield aside(stack.enter_context, devnet_in(folder, nodes))
+        yield aside(stack.enter_context, running_devnet(folder, nodes))
 
 
 def aside(function, *arguments):

@@ -13,7 +13,8 @@ import pytest
 
 from tests.integration.accounts import THINK_S, Accounts, load, more_acknowledged
 from tests.integration.commands import answer
-from tests.integration.mirror.mirror_run import MirrorRun, devnet_in
+from tests.integration.devnets import running_devnet
+from tests.integration.mirror.mirror_run import MirrorRun
 from tests.lengths import endurance
 from tests.postgres import DATABASES, Postgres, empty_database
 from twinledger.client import connect
@@ -109,7 +110,7 @@ def weather(
         await storm.catch_up()
 
     with (
-        devnet_in(folder / "D", settings={"storage": {"kept_changes_mib": 1}}) as net,
+        running_devnet(folder / "D", settings={"storage": {"kept_changes_mib": 1}}) as net,
         MirrorRun(net.layout, folder / "mirror", database=url) as mirror,
     ):
         storm = Storm(net, mirror, postgres)

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.commands import answer, refusal
+from tests.integration.devnets import running_devnet
 from tests.integration.mirror.followed import Followed
-from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
+from tests.integration.mirror.mirror_run import MirrorRun, submit
 from tests.user import WITHIN_S, User, until
 from twinledger.client import Profile
 from twinledger.client import operations as op
@@ -67,7 +68,7 @@ def test_a_mirror_that_cannot_work_refuses_to_run(served: MirrorRun, tmp_path: P
 
 @pytest.mark.full
 def test_a_mirror_learns_from_other_members_that_its_node_has_a_new_certificate(tmp_path: Path):
-    with devnet_in(tmp_path / "D", nodes=4) as net:
+    with running_devnet(tmp_path / "D", nodes=4) as net:
         layout, stale = net.layout, tmp_path / "stale.toml"
         replace(layout.profile, key=layout.key_file("utility/admin")).save(stale)
         config = net.process(layout.nodes[0]).config

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
+from tests.integration.devnets import new_devnet
 from twinledger.client import Identity, Ledger, Role, Samples, connect
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
 from twinledger.twins.totals import HOUR_US
 
 EIGHT_US = 1_700_035_200_000_000
@@ -19,11 +19,8 @@ EIGHT_US = 1_700_035_200_000_000
 
 @pytest.mark.full
 def test_killed_and_paused_leaders_lose_and_double_no_sample_and_no_command(tmp_path: Path) -> None:
-    devnet = Devnet(create(tmp_path / "devnet", 3))
-    try:
+    with new_devnet(tmp_path / "devnet", 3) as devnet:
         asyncio.run(work_through_faults(devnet))
-    finally:
-        devnet.down()
 
 
 @dataclass

@@ -10,8 +10,9 @@ from pathlib import Path
 from PIL import Image
 from playwright.sync_api import ViewportSize
 
+from tests.integration.devnets import running_devnet
 from tests.integration.mirror.browser import LAPTOP, launched, visit, watched
-from tests.integration.mirror.mirror_run import MirrorRun, devnet_in
+from tests.integration.mirror.mirror_run import MirrorRun
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.demos import STORIES
@@ -94,7 +95,7 @@ def cool_a_machine(layout: Layout) -> int:
 
 def photograph_rule(folder: Path) -> None:
     """Saves the page of a rule that has fired, on a devnet in a folder."""
-    with devnet_in(folder / "D") as net, MirrorRun(net.layout, folder / "mirror") as mirror:
+    with running_devnet(folder / "D") as net, MirrorRun(net.layout, folder / "mirror") as mirror:
         mirror.wait_for(cool_a_machine(net.layout))
         photograph(f"{mirror.url}/rules/utility/service", Path("docs/rules.png"), 1180)
 
