@@ -7,9 +7,10 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
 from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit
+from tests.unit.ledger.wire import admit, revoke
 from twinledger.client import operations as op
 from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
@@ -79,6 +80,25 @@ def test_an_offer_is_taken_from_the_authors_member_by_a_named_holder(chain):
         permits.require_offer(chain.state, staged, OTHER, OWN, chain.now_us)
     with refused(Code.NOT_A_READER):
         permits.require_offer(chain.state, staging(chain, ALONE), OWN, OTHER, chain.now_us)
+
+
+def test_an_offer_in_the_name_of_a_revoked_author_is_refused(chain):
+    device = signer("utility/device")
+    assert chain.submit(admit(device.identity, device.key.public_key, Role.DEVICE)).committed
+    staged = staging(chain, BOTH, device.identity)
+    permits.require_offer(chain.state, staged, OWN, OTHER, chain.now_us)
+    assert chain.submit(revoke(device.identity)).committed
+    with refused(Code.ACCESS_DENIED, "revoked"):
+        permits.require_offer(chain.state, staged, OWN, OTHER, chain.now_us)
+
+
+def test_a_holder_that_left_the_consortium_gets_nothing_though_the_record_lists_it(chain):
+    reference, consortium = put(chain, BOTH).reference, load_consortium(chain.state)
+    permits.require_peer(chain.state, reference, OTHER, None)
+    staying = tuple(each for each in consortium.members if each.name != OTHER)
+    chain.state.leaves[CONSORTIUM_KEY] = replace(consortium, members=staying).encode()
+    with refused(Code.NOT_A_READER):
+        permits.require_peer(chain.state, reference, OTHER, None)
 
 
 def test_staged_content_goes_to_no_member_that_was_removed_or_after_an_erasure(chain):

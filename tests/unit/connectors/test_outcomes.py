@@ -1,0 +1,56 @@
+"""A forgotten transaction counts as expired only on proof: then its readings are signed anew."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from tests.unit.ledger.refusals import refused
+from twinledger.client import Code, Expired, LedgerError
+from twinledger.connectors.outcomes import settle
+from twinledger.connectors.store import Pending
+
+EXPIRY_US, HEAD = 1_000, 9
+PENDING = Pending(Mock(id=b"ours", expires_at_us=EXPIRY_US), 3, [Mock(twin="pump")])
+
+
+def forgetful_ledger(
+    *, block_time_us: int = EXPIRY_US + 1, twin_height: int = HEAD, withheld: bool = False
+) -> Mock:
+    """Its clock is past the expiry, and the twin's only update is another transaction's."""
+
+    async def history(_twin_id: str, after_version: int) -> AsyncIterator[Mock]:
+        origin = Mock(height=5, transaction_id=b"another", block_time_us=EXPIRY_US)
+        for update in [Mock(withheld=withheld, origin=origin)][after_version:]:
+            yield update
+
+    return Mock(
+        now_us=2 * EXPIRY_US,
+        send=AsyncMock(side_effect=LedgerError(Code.OUTCOME_UNKNOWN)),
+        submit=AsyncMock(),
+        head=AsyncMock(return_value=Mock(header=Mock(height=HEAD, time_us=block_time_us))),
+        twins=Mock(
+            get=AsyncMock(return_value=Mock(height=twin_height, version=1)), history=history
+        ),
+    )
+
+
+def test_it_has_expired_if_the_whole_history_lacks_it():
+    with pytest.raises(Expired):
+        asyncio.run(settle(forgetful_ledger(), PENDING))
+
+
+def test_it_may_still_take_effect_until_a_block_is_later_than_its_expiry():
+    with refused(Code.OUTCOME_UNKNOWN):
+        asyncio.run(settle(forgetful_ledger(block_time_us=EXPIRY_US), PENDING))
+
+
+def test_the_history_of_a_node_that_is_behind_decides_nothing():
+    with refused(Code.HEIGHT_NOT_REACHED):
+        asyncio.run(settle(forgetful_ledger(twin_height=HEAD - 1), PENDING))
+
+
+def test_a_withheld_update_may_be_its_own():
+    with refused(Code.READING_UNCERTAIN):
+        asyncio.run(settle(forgetful_ledger(withheld=True), PENDING))
