@@ -45,7 +45,7 @@ GUIDES = [
         "sdk.md",
         "telemetry.md",
         "time-travel.md",
-        "what-if.md",
+        "tour.md",
     )
 ]
 ALL = [FRONT_PAGE, *GUIDES, *sorted(DOCS.glob("stories/*.md")), *sorted(OPERATIONS.glob("*.md"))]

@@ -129,7 +129,7 @@ class Predictions:
         assumptions: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Records how unusual a series' readings were; the arguments are those of `forecast`.
+        """Records how unusual a series' samples were; the arguments are those of `forecast`.
 
         A score of at least `threshold` is an alarm. It claims that the target's series `events`
         gets a sample within `horizon_seconds`. The greatest score becomes the predictor's `peak`.

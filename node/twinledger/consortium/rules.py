@@ -40,7 +40,7 @@ ADMINS_MAX: Final = 20
 """The most admins of one member. They are in the record that every proof from genesis contains."""
 
 # Even at either end of a range, the members can still pass a vote that reverts the value. People in
-# several companies must vote, so a proposal lives for at least a day.
+# several members must vote, so a proposal lives for at least a day.
 RULE_RANGES: Final[dict[str, tuple[int, int]]] = {
     "certificate_quorum": (0, MEMBERS_MAX),
     "admit_member_percent": (50, 99),

@@ -1,25 +1,20 @@
-"""Photographs the stories in the explorer, and a rule's page: `scripts/screenshot`."""
+"""Photographs the explorer for the stories and the tour: `scripts/screenshot`."""
 
 import argparse
 import io
-import math
 import tempfile
-import time
+from itertools import groupby
 from pathlib import Path
 
 from PIL import Image
-from playwright.sync_api import ViewportSize
+from playwright.sync_api import ViewportSize, expect
 
-from tests.integration.devnets import running_devnet
+from tests.integration.accounts import WITHIN_S
 from tests.integration.mirror.browser import LAPTOP, launched, visit, watched
-from tests.integration.mirror.mirror_run import MirrorRun
-from twinledger.client import connect_sync
-from twinledger.client import operations as op
+from tests.integration.pages import DOCS, blocks_of, terminal_in
 from twinledger.demos import STORIES
 from twinledger.demos.runner import load_story, played, print_ending
-from twinledger.demos.water.scenario import yesterday
-from twinledger.devnet.layout import Layout
-from twinledger.rule_text import parse_rule
+from twinledger.devnet.control import Devnet
 
 HEIGHTS: dict[str, int] = {
     "machine": 862,
@@ -32,35 +27,30 @@ HEIGHTS: dict[str, int] = {
 MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 """Further pictures of a story: the page for each file's name."""
 
-_BYTES_MAX = 150_000
-_QUARTER_HOUR_US = 900_000_000
-_MACHINE = {
-    "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
-    "@id": "dtmi:utility:Machine;1",
-    "@type": "Interface",
-    "contents": [
-        {
-            "@type": ["Telemetry", "Temperature"],
-            "name": "temperature",
-            "schema": "double",
-            "unit": "degreeCelsius",
-        }
-    ],
+TOUR = {
+    "3-record-samples": ("samples", "/twins/pump-7", 728, None),
+    "4-let-a-rule-act": ("rule", "/rules/utility/service", 1052, None),
+    "8-use-it-from-python": ("verify", "/twins/pump-7", 700, "flow"),
 }
-_SERVICE = """rule service for model "dtmi:utility:Machine;1"
-when telemetry.temperature < 40 at most once in 6h
-then create "WorkOrder" related by concerns with reading = telemetry.temperature"""
+"""What is photographed after a section of the tour: file, page, height, and a button to press."""
+
+_BYTES_MAX = 150_000
 
 
-def photograph(url: str, file: Path, height: int = LAPTOP["height"]) -> None:
+def photograph(
+    url: str, file: Path, height: int = LAPTOP["height"], button: str | None = None
+) -> None:
     """Saves a page of the explorer, in 256 colours to keep the repository small."""
     viewport = ViewportSize(width=LAPTOP["width"], height=height)
     with launched() as browser, watched(browser.new_page(viewport=viewport)) as page:
         visit(page, url)
         if "/map" in url:
             page.wait_for_selector("circle[data-twin]:not(.plain)")  # colours follow the shapes
-        if "/rules/" in url and page.locator(".chart").count():
+        if "/map" not in url and page.locator(".chart").count():
             page.wait_for_selector(".chart text")
+        if button:
+            page.get_by_role("button", name=button).first.click()
+            expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
         picture = Image.open(io.BytesIO(page.screenshot(animations="disabled"))).convert("RGB")
     picture.quantize(dither=Image.Dither.NONE).save(file, optimize=True)
     assert file.stat().st_size < _BYTES_MAX, f"{file} is too large"
@@ -76,37 +66,24 @@ def photograph_story(name: str, folder: Path) -> None:
             photograph(f"{devnet.mirror.url()}{view}", Path(f"docs/stories/{picture}.png"), height)
 
 
-def cool_a_machine(layout: Layout) -> int:
-    """Records a day in which a machine gets too cold twice, and returns the last height."""
-    start_us = yesterday(time.time_ns() // 1000)
-    with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
-        ledger.models.add(_MACHINE)
-        ledger.submit(
-            op.create_twin("machine-1", model=str(_MACHINE["@id"])),
-            op.add_rule(parse_rule(_SERVICE)),
-            op.accept_rule("utility/service", 1),
-        )
-        for step in range(96):
-            degrees = round(47 + 9 * math.cos(step / 7.5) + math.sin(step * 1.3) / 2, 1)
-            reading = {"temperature": [(start_us + step * _QUARTER_HOUR_US, degrees)]}
-            receipt = ledger.submit(op.record("machine-1", reading))
-    return receipt.height
-
-
-def photograph_rule(folder: Path) -> None:
-    """Saves the page of a rule that has fired, on a devnet in a folder."""
-    with running_devnet(folder / "D") as net, MirrorRun(net.layout, folder / "mirror") as mirror:
-        mirror.wait_for(cool_a_machine(net.layout))
-        photograph(f"{mirror.url}/rules/utility/service", Path("docs/rules.png"), 1180)
+def photograph_tour(folder: Path) -> None:
+    """Types docs/tour.md, and saves what its reader sees on the way."""
+    with terminal_in(folder) as terminal:
+        for section, blocks in groupby(blocks_of(DOCS / "tour.md"), lambda block: block.section):
+            terminal.type(blocks)
+            if section in TOUR:
+                name, view, height, button = TOUR[section]
+                url = Devnet.open(folder / "D").mirror.wait(WITHIN_S, caught_up=True)
+                photograph(url + view, DOCS / "tour" / f"{name}.png", height, button)
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="scripts/screenshot")
-    parser.add_argument("name", choices=[*STORIES, "rules"])
+    parser.add_argument("name", choices=[*STORIES, "tour"])
     parser.add_argument("--dir", type=Path, help="keep the devnet in this new folder")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
-        if arguments.name == "rules":
-            photograph_rule(arguments.dir or Path(scratch))
+        if arguments.name == "tour":
+            photograph_tour(arguments.dir or Path(scratch))
         else:
             photograph_story(arguments.name, arguments.dir or Path(scratch))

@@ -114,7 +114,7 @@ def body_of(raw: bytes) -> tuple[TransactionId, transaction_pb2.TransactionBody]
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """The newest block that a node has executed or, with verified reads, the newest certified one.
+    """The newest block that a node has executed or, with proven reads, the newest certified one.
 
     Attributes:
         chain_id: The chain's id, 32 bytes.

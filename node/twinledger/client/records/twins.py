@@ -279,7 +279,7 @@ class TwinUpdate:
             transaction follow, it lies before that transaction, so that resuming repeats updates
             rather than drops them.
         withheld: Whether this identity may not read the whole operation, which is then partly or
-            entirely omitted. Verified reads omit it entirely, and the update's version and position
+            entirely omitted. Proven reads omit it entirely, and the update's version and position
             are not proven.
         effect_id: The id of the effect if a rule made the update, unless it is withheld. The origin
             then names the rule's version as the only author, and the transaction that caused it.

@@ -8,6 +8,7 @@ from twinledger.ledger.catalogue.entry import Entry
 
 _HEAD = """# Errors
 
+For anyone who has met an error code.
 Every refusal carries a stable code: in the details of a gRPC error, in a receipt, in the output of
 every command with `--json`. Codes are never renamed. A detail may follow the sentence; in the
 answer to a call it is cut off after 512 bytes. This page is generated from the table in

@@ -1,4 +1,4 @@
-"""A holder's signed account of what it has and has destroyed of one path.
+"""A holder's signed statement of what it has and has destroyed of one path.
 
 A statement is a member's word, not a proof: nobody can prove that no copy exists. It is not in
 the ledger. The witness key signs it under a prefix with which no head's message begins.
@@ -36,7 +36,7 @@ _PROBLEM: Final = re.compile(r"[A-Z_]{0,64}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Statement:
-    """One holder's account of one path. The fields are in the order of their encoding.
+    """One holder's statement on a path. The fields are in the order of their encoding.
 
     Attributes:
         chain_id: The ledger.

@@ -1,4 +1,4 @@
-"""The route that passes a signed transaction to the node. The mirror holds no user's key."""
+"""The route that passes a signed transaction to the node. The mirror holds no visitor's key."""
 
 import asyncio
 from contextlib import suppress

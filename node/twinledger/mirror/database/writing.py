@@ -87,7 +87,7 @@ class Writer:
         checkpoint: bytes | None = None,
         proof: bytes | None = None,
     ) -> Position:
-        """Stores the next blocks, and with them a checkpoint and a proof unless those are None.
+        """Stores the next blocks, and with them a signed head and a proof unless those are None.
 
         From the first block without `writes` on, only history is stored, until `replace_state`.
 

@@ -194,7 +194,7 @@ class BlockIntake:
             await self._link.learn(self._ledger)
 
     def _take_checkpoint(self, last: BlockHeader, proof: proofs.Proof) -> bytes | None:
-        """Returns the node's newest checkpoint if it is certified, once the blocks reach it."""
+        """Returns the node's newest head if it is certified, once the blocks reach it."""
         if not self._checkpoint or head_of(self._checkpoint).height > last.height:
             return None
         checkpoint, self._checkpoint = self._checkpoint, b""

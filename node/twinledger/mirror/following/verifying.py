@@ -116,7 +116,7 @@ def _writes(block: Received) -> dict[bytes, bytes | None] | None:
 
 
 def is_certified(checkpoint: bytes, proven: Proven) -> bool:
-    """Returns whether the witnesses of a proof have also certified a node's signed checkpoint."""
+    """Returns whether the witnesses of a proof have also certified a node's signed head."""
     try:
         note = SignedNote.parse(checkpoint)
         certificate = SignedNote(note.text, note.lines[1:]).encode()  # without the log's own line

@@ -146,7 +146,7 @@ def answer(
     target_id: str | None = None,
     backwards: bool = False,
 ) -> Graph:
-    """Answers a question that a user chose.
+    """Answers a question that a visitor chose.
 
     `backwards` lets a path follow relationships backwards too, and reverses a parts list.
 

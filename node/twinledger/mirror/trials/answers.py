@@ -74,7 +74,7 @@ class TrialOutcome:
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """The outcomes of a rule in a period, which goes by the readings' own times.
+    """The outcomes of a rule in a period, which goes by effective time.
 
     Attributes:
         text: The rule as it would be stored.

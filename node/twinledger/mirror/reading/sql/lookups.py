@@ -174,7 +174,7 @@ class Moment:
 def original_version(change: FromClause) -> Sql:
     """Returns the version of the operation whose value a copied row of `changes` repeats, or NULL.
 
-    A migration that turns an int into a double leaves such a row: no new reading, only a new type.
+    A migration that turns an int into a double leaves such a row: no new value, only a new type.
     """
     original = alias(schema.changes, "original_version")
     same = [original.c[name] == change.c[name] for name in ("twin_id", "key", "time_us", "height")]
