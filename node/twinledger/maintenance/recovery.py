@@ -83,8 +83,15 @@ class Survivor:
 
     @property
     def consortium(self) -> Consortium:
-        """The consortium after the newest block that it executed."""
-        return self.consortium_at(self.stores.chain.applied_height or 0)
+        """The consortium after the newest block that it executed; NOT_CERTIFIED if none."""
+        applied = self.stores.chain.applied_height
+        if applied is None:
+            detail = (
+                f"the folder of {self.folder.node_id} has executed no block; a restored backup"
+                " cannot stand for a surviving node (docs/operations/backup.md)"
+            )
+            raise LedgerError(Code.NOT_CERTIFIED, detail)
+        return self.consortium_at(applied)
 
     def consortium_at(self, height: int) -> Consortium:
         """Returns the consortium as it was after the block at `height`."""
