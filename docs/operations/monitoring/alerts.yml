@@ -74,7 +74,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The node's disk is nearly full, or will be in three days. See docs/operations/disk-full.md.
+          summary: The node's disk is nearly full, or will be in three days. See docs/operations/capacity.md#a-full-disk.
       - alert: TwinledgerPoolFull
         expr: twinledger_node_pool_transactions / twinledger_node_pool_transactions_max > 0.9
         for: 5m

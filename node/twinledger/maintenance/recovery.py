@@ -83,14 +83,14 @@ class Survivor:
 
     @property
     def consortium(self) -> Consortium:
-        """The consortium after the newest block that it executed; NOT_CERTIFIED if none."""
+        """The consortium after the newest block that it executed, or RECOVERY_OTHER_HISTORY."""
         applied = self.stores.chain.applied_height
         if applied is None:
             detail = (
                 f"the folder of {self.folder.node_id} has executed no block; a restored backup"
                 " cannot stand for a surviving node (docs/operations/backup.md)"
             )
-            raise LedgerError(Code.NOT_CERTIFIED, detail)
+            raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
         return self.consortium_at(applied)
 
     def consortium_at(self, height: int) -> Consortium:

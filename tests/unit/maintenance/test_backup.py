@@ -22,6 +22,7 @@ from twinledger.consensus import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.backup import restore_backup, write_backup
+from twinledger.maintenance.recovery import survivor
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.snapshots.set_certificates import read_certificates
@@ -57,6 +58,15 @@ def test_a_restored_node_has_the_same_chain_and_no_right_to_vote_or_sign(
         stores.close()
     names = {each.name for each in (tmp_path / "backup").rglob("*")}
     assert not names & {"head.mark", "log.marker", "boot", "peers.json", "keys", "folder"}
+
+
+def test_a_restored_folder_is_refused_as_the_survivor_of_a_recovery(
+    data: Path, tmp_path: Path
+) -> None:
+    write_backup(data, tmp_path / "backup")
+    path = restored(tmp_path / "backup", tmp_path / "new")
+    with survivor(path) as old, pytest.raises(LedgerError, match="a restored backup"):
+        old.statement()
 
 
 def test_entries_not_known_to_be_committed_are_not_backed_up(data: Path, tmp_path: Path) -> None:

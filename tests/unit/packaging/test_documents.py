@@ -44,6 +44,12 @@ def test_every_page_can_be_reached_from_the_index() -> None:
     assert unreached <= {DOCS / "README.md"}
 
 
+def test_every_page_that_the_program_names_exists() -> None:
+    sources = [file.read_text() for root in SOURCES[1:] for file in root.rglob("*.py")]
+    named = {page for text in sources for page in re.findall(r"docs/[\w/-]+\.md", text)}
+    assert {page for page in named if not (ROOT / page).exists()} == set()
+
+
 def test_the_index_of_operations_leads_to_every_page() -> None:
     operations = DOCS / "operations"
     linked = set(LINK.findall((operations / "README.md").read_text()))

@@ -66,8 +66,8 @@ def backup(
 def restore(source: Path, node_id: str, folder: Path) -> None:
     """Makes a new node's data folder from a backup.
 
-    The folder can be audited at once. Its node may not vote or sign, whatever keys it has, until
-    the members have recorded it under its new id.
+    The folder can be audited at once. Its node votes only once it is on the ledger under its new
+    id, and never signs. After the loss of all nodes it is not enough: docs/operations/backup.md.
     """
     from twinledger.maintenance.backup import restore_backup
 

@@ -139,13 +139,13 @@ def _print_status(reported: NodeStatus) -> None:
     )
     click.echo()
     print_table(
-        ("PEER", "ADDRESS", "CONNECTED", "MATCH", "CLOCK", "ROUND TRIP"),
+        ("PEER", "ADDRESS", "CONNECTED", "HEIGHT", "CLOCK", "ROUND TRIP"),
         [
             (
                 peer.node_id,
                 peer.address,
                 peer.connected,
-                peer.match_height,
+                peer.match_height if reported.leader_id == reported.node_id else None,
                 _clock_text(peer.clock_ahead_us),
                 _milliseconds(peer.round_trip_us),
             )

@@ -77,7 +77,8 @@ MIRROR: dict[Code, Entry] = {
     ),
     Code.STATE_MISMATCH: Entry(
         "The copied state is not the one that the members certified",
-        "The mirror copies it again. If that keeps failing, audit its node (docs/audit.md).",
+        "The mirror copies it again. If that keeps failing, audit its node"
+        " (docs/operations/backup.md).",
         LOST,
     ),
     Code.QUESTION_TOO_SLOW: Entry(
@@ -165,7 +166,7 @@ MIRROR: dict[Code, Entry] = {
     ),
     Code.MIRROR_EXPOSED: Entry(
         "A mirror that others can reach needs TLS and logins",
-        "Give it a certificate and add a login (docs/operations/mirror-logins.md), or let it"
+        "Give it a certificate and add a login (docs/operations/mirror.md), or let it"
         " listen on 127.0.0.1 without --require-login.",
         STATE,
     ),
