@@ -1,9 +1,13 @@
 """Votes are signed with the keys that nodes show each other, and verified by their records."""
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.transport_keys import credential
-from twinledger.consensus import NodeId
+from twinledger.consensus import NodeId, Term
+from twinledger.consensus.quorum_proof import Statement, statement
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName
@@ -47,3 +51,12 @@ def test_an_invalid_certificate_hides_no_good_one():
 
 def test_a_node_belongs_to_the_member_whose_name_its_id_begins_with():
     assert NodeSignatures(CHAIN, records(), list).owner(B) == "water-works"
+
+
+@pytest.mark.parametrize(("kind", "number"), [("PRE_VOTE", 1), ("VOTE", 2), ("SUCCESSOR", 3)])
+def test_the_signed_bytes_are_those_of_the_page_of_formats(kind: str, number: int):
+    signature = sign_with(OLD, CHAIN, statement(Statement[kind], Term(7), A))
+    signed = b"twinledger/v1/vote\0" + CHAIN + bytes([number]) + (7).to_bytes(8) + b"pump-1"
+    key = x509.load_der_x509_certificate(OLD.certificate).public_key()
+    assert isinstance(key, ec.EllipticCurvePublicKey)
+    key.verify(signature, signed, ec.ECDSA(hashes.SHA256()))
