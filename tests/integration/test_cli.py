@@ -213,6 +213,9 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
         ("migrate", "offer-1", "dtmi:utility:Offer;1", "terms/price=secret-6"),
     ):
         assert code(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "PATH_CONFLICT"}
+    line = '{"operation": "update", "twin": "offer-1", "set": {"terms/price": "secret-9"}}'
+    for options in ((), ("--dry-run",), ("--receipt", devnet / "offer.proof")):
+        assert "was not sent" in run("tx", "submit", "-", *options, text=line).stderr
     assert run("twin", "set", "offer-1", "cost=secret-7", "--copies", 1).exit_code == 2
     last = json_of(run, "twin", "set", "offer-1", "note=last")
     heights = range(first["height"], last["height"] + 1)

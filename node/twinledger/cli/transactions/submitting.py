@@ -29,6 +29,7 @@ from twinledger.client import (
     Operation,
     OutcomeUnknown,
     Proof,
+    Simulation,
     Stage,
     TransactionReceipt,
     TransactionResult,
@@ -37,10 +38,12 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client.connection.ledger_time import LedgerTime
+from twinledger.client.content.private_paths import TWINS_MAX, overlap, path_of
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.ledger import json_form
+from twinledger.ledger import json_form, names
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.untrusted import excerpt
 
 
 class Report:
@@ -139,17 +142,52 @@ def _operations(line: bytes) -> list[Operation]:
     return [operations.from_json(each, f"[{index}]") for index, each in enumerate(content)]
 
 
+class _Screening:
+    """Keeps plain values of private properties from being sent: a refused line is in a block too.
+
+    It asks about each twin once, so it misses a property that becomes private during the run.
+    """
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._private: dict[str, list[str]] = {}
+
+    async def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
+        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property."""
+        for update in (each.update_twin for each in transaction if each.update_twin.changes):
+            private = await self._private_paths(update.twin_id)
+            for path in map(path_of, update.changes):
+                if any(overlap(path, each) for each in private):
+                    line = f"line {line_number}" if line_number else "it"
+                    detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
+                    raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+
+    async def _private_paths(self, twin_id: str) -> list[str]:
+        if twin_id not in self._private:
+            if len(self._private) >= TWINS_MAX:
+                self._private.clear()
+            try:
+                names.twin_id(twin_id)
+            except LedgerError:
+                return []  # no node accepts such a line, and the refusal is its outcome
+            self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
+        return self._private[twin_id]
+
+
 async def submit_lines(
     ledger: Ledger, lines: Iterable[bytes], report: Report, *, wait: Wait, window: int
 ) -> None:
     """Submits every line as a transaction, with up to `window` of them in flight.
 
     Raises:
-        LedgerError: A line is invalid. The lines before it have their outcomes by then.
+        LedgerError: A line is invalid, or would disclose a private value. The lines before it have
+            their outcomes by then.
     """
+    screening = _Screening(ledger)
 
     async def transactions() -> AsyncIterator[Sequence[Operation]]:
         for number, transaction in _transactions(lines):
+            await screening.check(transaction, number)
             report.add_sent(number, transaction)
             yield transaction
 
@@ -178,8 +216,12 @@ def sign_line(lines: Iterable[bytes], connection: Connection) -> SignedTransacti
 def simulate_line(lines: Iterable[bytes], connection: Connection) -> None:
     """Prints what one transaction would do, or raises the error that it would get."""
     transaction = _only_transaction(lines, "--dry-run")
-    simulation = connection.run(lambda ledger: ledger.simulate(*transaction))
-    print_simulation(simulation, read_warnings(transaction))
+
+    async def work(ledger: Ledger) -> Simulation:
+        await _Screening(ledger).check(transaction)
+        return await ledger.simulate(*transaction)
+
+    print_simulation(connection.run(work), read_warnings(transaction))
 
 
 def submit_with_receipt(lines: Iterable[bytes], out: Path, connection: Connection) -> None:
@@ -194,6 +236,7 @@ def submit_with_receipt(lines: Iterable[bytes], out: Path, connection: Connectio
     _check_writable(out)
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
+        await _Screening(ledger).check(content)
         transaction = ledger.sign(*content)
         receipt = await ledger.send(transaction)
         try:
