@@ -39,6 +39,7 @@ PAGES = {
     "/map?q=hostile&twin=hostile&colour=reported/huge": MARKUP,
     "/graph?twin=hostile&question=parts": "It has 1 part",
     "/search?q=charger": "Compare all 2 of the kind Charger",
+    "/search?q=COL": "utility/cold",
     "/blocks": "Block 1",
     "/blocks/{hostile_height}": "admin of utility",
     "/transactions/{transaction_id}": "onerror=hit()",
@@ -142,7 +143,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     assert page.locator("main iframe").count() == 1
     assert not scrolls_sideways(page)
     page.get_by_role("button", name="Older", exact=True).click()
-    expect(card(page, "History")).to_contain_text("private code 1,111")
+    expect(card(page, "History")).to_contain_text("private code 1111")
     expect(card(page, "History")).to_contain_text("pin set to a private value (erased)")
     page.get_by_role("button", name="Verify: admin of utility stored safe-1's file door").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
@@ -204,7 +205,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
 
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
-    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,250")
+    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1250")
     expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
     expect(card(page, "History")).to_contain_text("admin of utility added an access rule")
@@ -215,14 +216,14 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     page.get_by_role("slider").press("Home")
     page.get_by_role("slider").press("ArrowRight")
     expect(page).to_have_url(re.compile(r"at=.*T00:15:00Z"))
-    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1,000")
-    expect(page.locator(".figure")).to_have_text("1,000")
-    expect(card(page, "History")).not_to_contain_text("1,250")
+    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1000")
+    expect(page.locator(".figure")).to_have_text("1000")
+    expect(card(page, "History")).not_to_contain_text("1250")
     expect(card(page, "Connected to")).not_to_contain_text("charger-1")
 
     page.get_by_role("slider").press("End")
-    expect(page.locator(".figure")).to_have_text("1,250")
-    expect(card(page, "History")).to_contain_text("mileage 1,000 to 1,250")
+    expect(page.locator(".figure")).to_have_text("1250")
+    expect(card(page, "History")).to_contain_text("mileage 1000 to 1250")
 
 
 def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, page):

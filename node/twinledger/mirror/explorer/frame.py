@@ -94,8 +94,8 @@ def columns() -> Iterator[tuple[Tag, Tag]]:
 
 
 def search_box(content: str = "") -> None:
-    """Adds the box that finds a twin, a block, a transaction or a member."""
-    label = "Find a twin, block, transaction or member"
+    """Adds the box that finds a twin, a rule, a block, a transaction or a member."""
+    label = "Find a twin, rule, block or transaction"
     with elements.form("/search", "search", role="search"):
         Tag("input", type="search", name="q", defaultValue=content).set(
             placeholder=label, aria_label=label, required=True, maxlength=200

@@ -75,6 +75,8 @@ def value(content: CanonicalValue, unit: str = "") -> str:
     match content:
         case bool():
             return phrases.value(content)
+        case int() if not unit:  # it may be a year, a postcode or a serial number
+            return str(content)
         case int() | float():
             return f"{number(content)}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
         case str():

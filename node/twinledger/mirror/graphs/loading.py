@@ -25,6 +25,7 @@ from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
+from twinledger.predictions.form import RELATIONSHIP as PREDICTS
 from twinledger.twins.access_rules import RELATIONSHIPS
 
 Edge: TypeAlias = tuple[str, str, str]
@@ -33,8 +34,8 @@ Edge: TypeAlias = tuple[str, str, str]
 _BATCH: Final = 500
 """How many twins one query asks about, and how many rows are fetched at once."""
 _TABLE: Final = schema.relationships
-_SOURCE, _TARGET = 0, 2
-"""The positions of the two ends in an `Edge`."""
+_SOURCE, _NAME, _TARGET = range(3)
+"""The positions in an `Edge`."""
 
 
 class Direction(Flag):
@@ -144,7 +145,17 @@ class Search:
         return sorted(level)
 
     def leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
-        """Yields the visible relationships of some twins, in an order that never varies."""
+        """Yields the visible relationships of some twins, in an order that never varies.
+
+        Nothing flows from a predictor to its target, so upstream and downstream that relationship
+        counts only if the scope names it.
+        """
+        edges = self._leaving(level, direction)
+        if self.scope.names or direction is Direction.BOTH:
+            return edges
+        return (edge for edge in edges if edge[_NAME] != PREDICTS)
+
+    def _leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
         columns = (_TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id)
         for side, end in ((Direction.DOWN, _SOURCE), (Direction.UP, _TARGET)):
             if side not in direction:

@@ -31,6 +31,10 @@ _MOMENTS: Final = 8
 _OUTLIERS: Final = 0.05
 _MANY: Final = 200
 """Among so many values, the share `_OUTLIERS` at each end does not stretch the scale."""
+_CROWD: Final = 10
+_FAR: Final = 100
+"""Among `_CROWD` positions or more, one is left outside the picture if it lies so many times
+further from the others than they are from each other."""
 _LARGEST: Final = 1e300
 _GOLDEN: Final = (math.sqrt(5) - 1) / 2
 
@@ -69,6 +73,11 @@ class Map:
     def twin_ids(self) -> list[str]:
         """The dots, then the lines."""
         return [*self.dots, *self.lines]
+
+    @property
+    def outside(self) -> list[str]:
+        """The dots that lie so far from the others that the picture leaves them out."""
+        return [twin for twin, point in self.dots.items() if not _is_inside(point, self.extent)]
 
     @property
     def geographic(self) -> bool:
@@ -167,8 +176,24 @@ def _lines(search: Search, dots: Collection[str], models: Mapping[str, str]) -> 
 
 
 def _extent(points: Sequence[Point]) -> tuple[Point, Point]:
-    xs, ys = zip(*points or [(0.0, 0.0)], strict=True)
-    return (min(xs), min(ys)), (max(xs), max(ys))
+    """Returns the corners around the points, without a few that would shrink all others to one."""
+    corners = _corners(points or [(0.0, 0.0)])
+    if len(points) < _CROWD:
+        return corners
+    (left, bottom), (right, top) = _corners(points, math.ceil(len(points) * _OUTLIERS))
+    reach = _FAR * max(right - left, top - bottom)
+    near = (left - reach, bottom - reach), (right + reach, top + reach)
+    return _corners([each for each in points if _is_inside(each, near)]) if reach else corners
+
+
+def _corners(points: Sequence[Point], skipped: int = 0) -> tuple[Point, Point]:
+    """Returns the lower left and the upper right corner, without so many points at each side."""
+    xs, ys = map(sorted, zip(*points, strict=True))
+    return (xs[skipped], ys[skipped]), (xs[-1 - skipped], ys[-1 - skipped])
+
+
+def _is_inside(point: Point, corners: tuple[Point, Point]) -> bool:
+    return all(low <= each <= high for each, low, high in zip(point, *corners, strict=True))
 
 
 def _moments(span: Span | None) -> list[int]:

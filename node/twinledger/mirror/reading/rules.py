@@ -191,6 +191,12 @@ def page(view: View, *, limit: int = 100, after: str | None = None) -> Page[Rule
     return paging.page([_summary(view, head, 1) for head in heads], last)
 
 
+def names_containing(view: View, text: str, limit: int) -> list[str]:
+    """Returns the first names of rules that contain a text, in any case."""
+    query = select(_HEADS.rule).where(_HEADS.rule.icontains(text, autoescape=True))
+    return [name for (name,) in view.rows(query.order_by(_HEADS.rule).limit(limit))]
+
+
 def get(view: View, name: str) -> RuleSummary:
     """Returns a rule with its newest and all accepted versions, or raises UNKNOWN_RULE."""
     return _summary(view, _head(view, name), VERSIONS_LISTED)

@@ -117,3 +117,11 @@ def test_every_spelling_of_a_geographic_position_is_found_and_may_move(tmp_path:
     assert plan.dots == {"point": (8.5, 47.4), "fields": (8.6, 47.5), "car": (9, 47)}
     assert (plan.geographic, plan.moving, then) == (True, True, {"car": (8, 47)})
     assert plan.extent == ((8, 47), (9, 47.5))
+
+
+def test_one_absurd_position_stays_outside_the_picture(tmp_path: Path) -> None:
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        houses = {f"house-{n}": {"x": n, "y": n % 3} for n in range(10)}
+        create(mirrored, "House", **houses, farm={"x": 90, "y": 0}, typo={"x": 3, "y": 1e12})
+        plan = ask(mirrored, maps.draw)
+        assert (plan.extent, plan.outside) == (((0, 0), (90, 2)), ["typo"])

@@ -197,3 +197,13 @@ def test_no_question_about_a_twin_scans_a_table(tmp_path: Path) -> None:
         ask(mirrored, questioned, by=GUEST)
     assert [plan for plan in plans if "changes_removed" in plan]
     assert not [plan for plan in plans if plan.startswith("SCAN")]
+
+
+def test_a_predictor_is_connected_to_its_target_but_not_upstream_of_it(tmp_path: Path) -> None:
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        twins = map(op.create_twin, ("tank", "oracle"))
+        mirrored.run(*twins, op.relate("oracle", "predicts", "tank"))
+        assert others(ask(mirrored, questions.upstream, "tank")) == ""
+        assert others(ask(mirrored, questions.impact, "oracle")) == ""
+        assert others(ask(mirrored, questions.around, "tank")) == "oracle"
+        assert others(ask(mirrored, questions.upstream, "tank", Scope(("predicts",)))) == "oracle"

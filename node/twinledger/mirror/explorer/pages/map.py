@@ -215,6 +215,9 @@ def _remarks(plan: Map) -> list[str]:
     else:
         paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
         remarks = [f"{drawn}, placed by {phrases.listing(paths)}."]
+    if outside := plan.outside:
+        others = f" and {words.count(len(outside) - 1, 'other')}" if outside[1:] else ""
+        remarks.append(f"Too far away to be in the picture: {outside[0]}{others}.")
     if plan.unplaced and not plan.cut:
         remarks.append(f"{words.count(plan.unplaced, 'other')} cannot be placed.")
     return remarks

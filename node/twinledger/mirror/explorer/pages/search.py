@@ -1,14 +1,14 @@
-"""The answer of the search box: twins, a block, a transaction or members."""
+"""The answer of the search box: twins, rules, a block, a transaction or members."""
 
 import re
 from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import consortium, filters, menus, twins
+from twinledger.mirror.reading import consortium, filters, menus, rules, twins
 from twinledger.mirror.reading.view import View
 
-_TWINS_MAX: Final = 12
+_LISTED_MAX: Final = 12
 _HEIGHT: Final = re.compile(r"(?:block )?([0-9][0-9,]{0,18})", re.IGNORECASE)
 _TRANSACTION: Final = re.compile(r"[0-9A-Fa-f]{64}")
 
@@ -40,14 +40,15 @@ def _search(view: View, text: str) -> list[_Hit]:
         for each in menus.models_in_use(view)
         if each.model and each.twins > 1 and words.model(each.model).lower() in named
     ]
-    page = twins.page(view, filters.parse_search(text), limit=_TWINS_MAX)
+    page = twins.page(view, filters.parse_search(text), limit=_LISTED_MAX)
     hits += [
         _Hit(each.id, words.kind(each.model, each.owner), f"/twins/{each.id}")
         for each in page.items
     ]
     if page.next:
         hits.append(_Hit("All twins that match", "", elements.address("/twins", {"q": text})))
-    return hits
+    names = rules.names_containing(view, text, _LISTED_MAX)
+    return hits + [_Hit(name, "rule", f"/rules/{name}") for name in names]
 
 
 async def show(visit: Visit) -> None:
@@ -60,7 +61,7 @@ async def show(visit: Visit) -> None:
         frame.search_box(text)
     with elements.card():
         if not hits:
-            advice = "Type part of a twin's id or a member's name, a block's number, or a whole id."
+            advice = "Type part of the name of a twin, rule or member, or a block's number."
             elements.empty("Nothing that you may see matches.", advice)
         for hit in hits:
             with elements.line(classes="entry"):
