@@ -53,8 +53,9 @@ thread may call. Iterators block in `next`.
 _OWN_IMPORTS: Final = {
     "Iterator": "from collections.abc import Iterator",
     "Self": "from typing import Self",
-    "contextmanager": "from contextlib import contextmanager",
+    "AbstractContextManager": "from contextlib import AbstractContextManager",
     "checked": "from twinledger.arguments.checking import checked",
+    "BlockingConnector": "from twinledger.client.blocking.loop_thread import BlockingConnector",
     "LoopThread": "from twinledger.client.blocking.loop_thread import LoopThread",
 }
 
@@ -107,11 +108,9 @@ class Generator:
         self._import_names(module, function.args, ast.Name("connect"))
         ledger = self._blocking_class(module, ast.Name("Ledger"))
         return f'''
-@contextmanager
-def connect_sync({_parameters(function)}) -> Iterator[{ledger}]:
+def connect_sync({_parameters(function)}) -> AbstractContextManager[{ledger}]:
     """As `connect`, blocking, for use in a plain `with`."""
-    with LoopThread() as thread, thread.enter(connect({_arguments(function)})) as ledger:
-        yield {ledger}(ledger, thread)
+    return BlockingConnector(connect({_arguments(function)}), {ledger})
 '''
 
     def _blocking_class(self, user: Module, annotation: ast.expr | None) -> str | None:

@@ -220,7 +220,7 @@ async def fill(world: World) -> None:
     async with world.connected() as ledger:
         await ledger.submit(
             op.admit_identity(world.reader.name, key, Role.DEVICE),
-            op.create_twin("pump"),
+            op.create_twin("pump", set={"speed": 1}),
             record(
                 "pump",
                 batch("flow", [START + 1, START + 2], [1.5, 2.5]),
@@ -296,6 +296,7 @@ FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
         (f"pomp flow {FIRST_DAY} --proof p", 1, "TWIN_NOT_FOUND"),
         (f"pump secret {FIRST_DAY}", 0, "samples  2"),
         (f"pump flux {FIRST_DAY}", 0, "pump has no series flux; it has flow and secret."),
+        (f"pump speed {FIRST_DAY}", 0, "speed is a property of pump, not a series"),
         ("pump flow --from 2000-01-01T00:00Z --to 2001-01-01T00:00Z", 0, "to 2020-01-02T00:00Z."),
         (
             "pump flow --from 2000-01-01T00:00+05:30 --to 2001-01-01T00:00Z",

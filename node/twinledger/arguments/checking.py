@@ -93,5 +93,7 @@ class _Signature:
                     kwargs[name] = self._by_name[name](value)
         except MismatchError as mismatch:
             detail = f"{self._function}: {name}{mismatch.rest}"
+            if name == "changes" and isinstance(value, dict) and "set" in self._by_name:
+                detail += "; pass the values as set={...}"  # a newcomer's most likely mistake
             raise LedgerError(mismatch.code, detail) from None
         return values

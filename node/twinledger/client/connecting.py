@@ -2,10 +2,10 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Seconds
@@ -41,6 +41,8 @@ _FIRST_HEAD_SECONDS: Final = 4.0
 _REFRESH_SECONDS: Final = 15.0
 """How often a client refreshes the head even without reads, to keep its trusted nodes up to date,
 and checks whether its first node is back."""
+
+_USAGE: Final = "write `async with connect(...) as ledger:`, or without asyncio use `connect_sync`"
 
 _logger = logging.getLogger(__name__)
 
@@ -88,7 +90,7 @@ def connect(
     if profile is None:
         nodes = _plain(addresses, tokens, insecure)
         session = Session(nodes, identity, _chain_id(chain_id), timeout_seconds)
-        return _connected(_Connector(session, tokens, discover=discover, verify=verify))
+        return _Connector(session, tokens, discover=discover, verify=verify)
     file = None
     if not isinstance(profile, Profile):
         file = Path(profile)
@@ -101,14 +103,12 @@ def connect(
     nodes = _pinned(addresses, profile, tokens, discover)
     session = Session(nodes, identity, expected_chain_id, timeout_seconds, profile=profile)
     chosen = bool(addresses or profile.first_node)
-    return _connected(
-        _Connector(session, tokens, discover=discover, verify=verify, file=file, chosen=chosen)
-    )
+    return _Connector(session, tokens, discover=discover, verify=verify, file=file, chosen=chosen)
 
 
 def _plain(addresses: Sequence[str], tokens: ReadTokens, insecure: bool) -> Nodes:
     if not insecure:
-        detail = "name a profile with the nodes' certificates, or say insecure=True"
+        detail = "pass profile=FILE, which names the nodes; insecure=True is for nodes without TLS"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return Nodes((Endpoint(address) for address in addresses), tokens)
 
@@ -128,14 +128,6 @@ def _chain_id(chain_id: str | bytes | None) -> bytes:
         return bytes.fromhex(chain_id)
     except ValueError as error:
         raise LedgerError(Code.BAD_REQUEST, f"chain_id is 64 hex digits: {error}") from error
-
-
-@asynccontextmanager
-async def _connected(connector: "_Connector") -> AsyncIterator[Ledger]:
-    try:
-        yield await connector.connected()
-    finally:
-        await connector.close()
 
 
 class _Connector:
@@ -162,7 +154,25 @@ class _Connector:
         self._refreshing: asyncio.Task[None] | None = None
         self._light = LightClient(session, self._update_trust)
 
-    async def connected(self) -> Ledger:
+    async def __aenter__(self) -> Ledger:
+        try:
+            return await self._connected()
+        except BaseException:
+            await self.close()
+            raise
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def __enter__(self) -> NoReturn:
+        raise TypeError(_USAGE)
+
+    __exit__ = __enter__  # Python looks for both before it calls either
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"{name}: {_USAGE}")
+
+    async def _connected(self) -> Ledger:
         """Learns which chain is served and which nodes to trust, and returns the client.
 
         Raises:

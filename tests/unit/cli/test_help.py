@@ -94,6 +94,7 @@ def test_an_unknown_command_is_a_usage_error(run: Run) -> None:
         ("twins list", "Did you mean twin?"),
         ("node stauts", "Did you mean status?"),
         ("twin craete pump-7", "Did you mean create"),
+        ("twin delete pump-7", "retire"),
         ("block explode", "The commands are get."),
     ],
 )

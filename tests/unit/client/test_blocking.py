@@ -215,3 +215,14 @@ def test_a_closed_client_says_so_and_leaves_no_stream_behind(
         with pytest.raises(LedgerError, match="has been closed"):
             call()
     del abandoned  # an error in its cleanup would be a warning, and so fail the test
+
+
+def test_a_forgotten_with_is_answered_with_the_right_form() -> None:
+    blocking: Any = connect_sync("127.0.0.1:1", insecure=True)
+    with pytest.raises(AttributeError, match="write `with connect_sync"):
+        blocking.twins.get("pump-7")
+    asynchronous: Any = connect("127.0.0.1:1", insecure=True)
+    with pytest.raises(AttributeError, match="write `async with connect"):
+        asynchronous.twins.get("pump-7")
+    with pytest.raises(TypeError, match="without asyncio use `connect_sync`"), asynchronous:
+        pass

@@ -202,6 +202,10 @@ ANY_CLIENT: Any = client
             lambda: ANY.update_twin("a", delete=iter(["b", 1])),
             "update_twin: delete[1] must be a str, not an int",
         ),
+        (
+            lambda: ANY.update_twin("a", {"flow": 1.0}),
+            "update_twin: changes must be a list, not a dict; pass the values as set={...}",
+        ),
         (lambda: ANY.create_twin("a", set={"flow": {1.0}}), "set['flow']: set is no kind of value"),
         (
             lambda: ANY.retire_twin("a", expected_version=-1),

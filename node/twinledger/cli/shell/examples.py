@@ -1,12 +1,15 @@
 """What every command has: `--json`, and a help that ends with an example, printed verbatim."""
 
 from difflib import get_close_matches
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.advice import remember_options
 from twinledger.cli.shell.output import use_json
+
+_SIMILARITY_MIN: Final = 0.75
+"""Enough for a slip of the finger, but too much to answer `delete` with `relate`."""
 
 
 class ExampledCommand(click.Command):
@@ -53,7 +56,7 @@ class ExampledGroup(ExampledCommand, click.Group):
         """Finds the command; for an unknown name it suggests similar ones, or else lists all."""
         name, names = args[0], self.list_commands(ctx)
         if name not in names and not name.startswith("-") and not ctx.resilient_parsing:
-            if similar := get_close_matches(name, names):
+            if similar := get_close_matches(name, names, cutoff=_SIMILARITY_MIN):
                 ctx.fail(f"No such command {name!r}. Did you mean {' or '.join(similar)}?")
             ctx.fail(f"No such command {name!r}. The commands are {', '.join(names)}.")
         return super().resolve_command(ctx, args)

@@ -108,10 +108,13 @@ def _figures(row: Totals) -> tuple[object, ...]:
 
 async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
     """Says whether the name or the range is the reason that there are no samples."""
-    known = {each.name: each for each in (await ledger.twins.get(twin_id)).series}
+    twin = await ledger.twins.get(twin_id)
+    known = {each.name: each for each in twin.series}
     if series in known:
         first, last = hour_text(known[series].earliest_us), hour_text(known[series].latest_us)
         note = f"The samples of {series} lie in the hours from {first} to {last}."
+    elif series in twin.reported:
+        note = f"{series} is a property of {twin_id}, not a series: its values are in the history."
     else:
         others = shortened(names(known), 200, "...") or "none"
         note = f"{twin_id} has no series {series}; it has {others}."

@@ -12,14 +12,14 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated, Self
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
 from twinledger.client.access import AccessControl
-from twinledger.client.blocking.loop_thread import LoopThread
+from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
@@ -1723,7 +1723,6 @@ class SyncLedger:
         return SyncOperatedNode(self._async.node(name), self._thread)
 
 
-@contextmanager
 def connect_sync(
     addresses: str | Sequence[str] = (),
     *,
@@ -1734,21 +1733,18 @@ def connect_sync(
     discover: bool = True,
     insecure: bool = False,
     verify: bool = True,
-) -> Iterator[SyncLedger]:
+) -> AbstractContextManager[SyncLedger]:
     """As `connect`, blocking, for use in a plain `with`."""
-    with (
-        LoopThread() as thread,
-        thread.enter(
-            connect(
-                addresses,
-                profile=profile,
-                identity=identity,
-                chain_id=chain_id,
-                timeout_seconds=timeout_seconds,
-                discover=discover,
-                insecure=insecure,
-                verify=verify,
-            )
-        ) as ledger,
-    ):
-        yield SyncLedger(ledger, thread)
+    return BlockingConnector(
+        connect(
+            addresses,
+            profile=profile,
+            identity=identity,
+            chain_id=chain_id,
+            timeout_seconds=timeout_seconds,
+            discover=discover,
+            insecure=insecure,
+            verify=verify,
+        ),
+        SyncLedger,
+    )

@@ -4,10 +4,10 @@ import asyncio
 import inspect
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Iterable, Iterator
-from contextlib import AbstractAsyncContextManager, contextmanager
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator
+from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
 from itertools import islice
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Generic, NoReturn, Self, TypeVar
 
 from twinledger.client.connection.failures import client_closed
 from twinledger.client.sending.pipeline import Pipeline
@@ -165,3 +165,29 @@ async def _exchange(
 async def _rest(pipeline: Pipeline) -> list[TransactionResult]:
     pipeline.end()
     return await pipeline.take()
+
+
+class BlockingConnector(Generic[Item, Result]):
+    """Opens an asynchronous client on a thread of its own, and wraps it for callers that block."""
+
+    def __init__(
+        self,
+        connector: AbstractAsyncContextManager[Item],
+        wrap: Callable[[Item, LoopThread], Result],
+    ) -> None:
+        self._connector = connector
+        self._wrap = wrap
+        self._opened = ExitStack()
+
+    def __enter__(self) -> Result:
+        with ExitStack() as stack:
+            thread = stack.enter_context(LoopThread())
+            client = self._wrap(stack.enter_context(thread.enter(self._connector)), thread)
+            self._opened = stack.pop_all()
+        return client
+
+    def __exit__(self, *_: object) -> None:
+        self._opened.close()
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"{name}: write `with connect_sync(...) as ledger:`")

@@ -119,6 +119,9 @@ def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
     """Returns a transaction and its first author. The node is not bothered with a forged one."""
     if media_type == JSON:
         content = json_form.parse(raw.decode(errors="replace"))
+        if isinstance(content, list) or (isinstance(content, dict) and "operation" in content):
+            detail = "operations must be signed before they are posted (docs/rest.md, Writing)"
+            raise LedgerError(Code.BAD_REQUEST, detail)
         message = json_form.message_from_json(transaction_pb2.SignedTransaction, content)
         raw = assemble(message.body, message.signatures)
     check_size(len(raw))

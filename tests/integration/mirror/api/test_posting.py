@@ -61,6 +61,11 @@ def test_a_transaction_that_the_node_refuses_has_the_nodes_reason(rig: Rig):
     assert (answer.status_code, answer.json()["code"]) == (403, "IDENTITY_REVOKED")
 
 
+def test_an_operation_without_a_signature_is_told_to_get_one(rig: Rig):
+    answer = post(rig, b'{"operation": "create", "twin": "s-bare"}', media="application/json")
+    assert "must be signed" in answer.json()["message"]
+
+
 def test_a_forged_transaction_never_reaches_the_node(rig: Rig, monkeypatch):
     monkeypatch.delattr(type(rig.mirror.follower), "ledger")
     forged = rig.ledger.sign(op.create_twin("s-forged")).raw.replace(b"s-forged", b"s-FORGED")
