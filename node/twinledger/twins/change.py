@@ -45,8 +45,7 @@ def charge_for_replacing(context: Context, record: bytes) -> None:
     A node reads the record and stores a copy for earlier heights, all of a block's in one batch.
     Without this, a few bytes that delete many large values would exhaust every node's memory.
     """
-    if len(record) >= _REPLACED_BYTES:
-        context.budget.charge(len(record) // _REPLACED_BYTES * _REPLACED_WORK)
+    context.budget.charge(len(record) // _REPLACED_BYTES * _REPLACED_WORK)
 
 
 def store_update(
