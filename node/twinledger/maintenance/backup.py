@@ -8,6 +8,7 @@ which neither votes nor signs until the members admit it.
 
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import islice
 from pathlib import Path
 from typing import Final
@@ -69,11 +70,15 @@ def _newer_entries(stores: Stores, last: Entry | None) -> Iterator[Entry]:
     is_known = last is not None and log.oldest - 1 <= last.index <= committed
     if last is not None and is_known and log.hash(last.index) != last.hash:
         raise backup_invalid(f"its block of height {last.index} is of another history")
-    following = max(log.oldest, Index(last.index + 1 if last else 0))
-    while following <= committed:
-        page = log.entries(following, Index(committed + 1), _PAGE_BYTES)
+    yield from log_entries(stores, max(log.oldest - 1, last.index if last else 0), committed)
+
+
+def log_entries(stores: Stores, after: int, last: int) -> Iterator[Entry]:
+    """Yields the log's entries after one index up to another, a page at a time."""
+    while after < last:
+        page = stores.log.entries(Index(after + 1), Index(last + 1), _PAGE_BYTES)
         yield from page
-        following = Index(page[-1].index + 1)
+        after = page[-1].index
 
 
 def _copy_snapshot(snapshots: SnapshotFolder, target: BackupFolder) -> None:
@@ -123,26 +128,22 @@ def _restore_certificates(backup: Path, path: Path) -> None:
         certificates = read_certificates(backup)
     except LedgerError as error:
         raise backup_invalid(error.detail) from error
-    book = HeadBook.open(path / "heads")
-    try:
+    with closing(HeadBook.open(path / "heads")) as book:
         for raw in certificates:
             book.note_change(size_of(raw), raw)
-    finally:
-        book.close()
 
 
 def _fill_log(backup: Path, path: Path, reserve_bytes: int) -> int:
-    with DataFolder.open(path, reserve_bytes=reserve_bytes) as folder:
-        stores = folder.open_stores()
-        try:
-            log = stores.log
-            last = log.last_index()
-            previous = Position(last, log.term(last), log.hash(last))
-            for entries in batches(_entries_after(backup, previous)):
-                log.write(Persist(1, None, None, entries, entries[-1].index, ()))
-            return int(log.last_index())
-        finally:
-            stores.close()
+    with (
+        DataFolder.open(path, reserve_bytes=reserve_bytes) as folder,
+        closing(folder.open_stores()) as stores,
+    ):
+        log = stores.log
+        last = log.last_index()
+        previous = Position(last, log.term(last), log.hash(last))
+        for entries in batches(_entries_after(backup, previous)):
+            log.write(Persist(1, None, None, entries, entries[-1].index, ()))
+        return int(log.last_index())
 
 
 def _entries_after(backup: Path, previous: Position) -> Iterator[Entry]:

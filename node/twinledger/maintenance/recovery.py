@@ -8,11 +8,10 @@ folder starts with an empty log and catches up from its peers.
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from twinledger.client import Identity
 from twinledger.consensus import (
@@ -52,7 +51,7 @@ from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
-from twinledger.maintenance.backup import batches
+from twinledger.maintenance.backup import batches, log_entries
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
@@ -70,8 +69,6 @@ from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.switch import begin_with
 
 RECOVERY_FILE = "recovery.json"
-
-_PAGE_BYTES: Final = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +195,7 @@ def _execute_committed(folder: DataFolder, stores: Stores) -> None:
     if applied is None:
         return
     parent = Parent.of(chain.header(applied))
-    for entry in _entries(stores, applied, _committed(stores)):
+    for entry in log_entries(stores, applied, _committed(stores)):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         chain.apply(execution)
         parent = execution.as_parent()
@@ -209,13 +206,6 @@ def _committed(stores: Stores) -> int:
     newest = stores.heads.newest
     certified = head_of(newest).height if newest is not None else 0
     return max(stores.committed, min(certified, stores.log.last_index()))
-
-
-def _entries(stores: Stores, after: int, last: int) -> Iterator[Entry]:
-    while after < last:
-        page = stores.log.entries(Index(after + 1), Index(last + 1), _PAGE_BYTES)
-        yield from page
-        after = page[-1].index
 
 
 def begin_folder(
@@ -246,16 +236,15 @@ def begin_folder(
     DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
     if old is not None and old.stores.log.oldest > 1:
         begin_with(path, genesis, _snapshot(old))
-    with DataFolder.open(path, min_free_bytes=1, reserve_bytes=reserve_bytes) as folder:
-        stores = folder.open_stores()
-        try:
-            log, last = stores.log, stores.log.last_index()
-            previous = Position(last, log.term(last), log.hash(last))
-            for batch in batches(followers(previous, (e for e in entries if e.index > last))):
-                _write(stores, batch)
-            return int(stores.log.last_index())
-        finally:
-            stores.close()
+    with (
+        DataFolder.open(path, min_free_bytes=1, reserve_bytes=reserve_bytes) as folder,
+        closing(folder.open_stores()) as stores,
+    ):
+        log, last = stores.log, stores.log.last_index()
+        previous = Position(last, log.term(last), log.hash(last))
+        for batch in batches(followers(previous, (e for e in entries if e.index > last))):
+            _write(stores, batch)
+        return int(stores.log.last_index())
 
 
 def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]:
@@ -282,7 +271,7 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
 
 
 def _chained(old: Survivor, last: int, opening: Entry | None) -> Iterator[Entry]:
-    yield from _entries(old.stores, old.stores.log.oldest - 1, last)
+    yield from log_entries(old.stores, old.stores.log.oldest - 1, last)
     if opening is not None:
         yield opening
 

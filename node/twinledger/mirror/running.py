@@ -22,7 +22,7 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.web import application, server
+from twinledger.mirror.web import guard, server
 from twinledger.mirror.web.settings import Settings
 
 _REPORT_SECONDS: Final = 0.5
@@ -32,7 +32,7 @@ _logger = logging.getLogger(__name__)
 
 def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
     """Returns the web application with every part."""
-    app = application.create(mirror, settings)
+    app = guard.guarded_application(mirror, settings)
     metrics.mount(app, mirror)
 
     @app.get("/readyz", include_in_schema=False)

@@ -5,10 +5,10 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import find_caller, find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_answer, print_json, wants_json
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
@@ -23,9 +23,7 @@ twinledger node backup --node utility-1 --profile admin.toml backup
 )
 @click.argument("paths", metavar="[DATA_DIR] OUT", nargs=-1, required=True, type=DIRECTORY)
 @click.option("--node", "name", metavar="NODE", help="A running node's id, or its client address.")
-@click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its trial ledger.")
-@click.option("--profile", type=FILE, help="With --node: the profile that names it.")
-@click.option("--key", type=FILE, help="With --node: call as the identity of this key file.")
+@caller_options
 def backup(
     paths: tuple[Path, ...],
     name: str | None,
@@ -52,7 +50,7 @@ def backup(
             height = write_backup(paths[0], out)
         else:
             trusted = find_target(devnet, None, profile).trusted
-            height = back_up_running(name, trusted, find_caller(devnet, profile, key), out)
+            height = back_up_running(name, trusted, find_caller(devnet, profile, key, name), out)
     print_answer({"backup": out, "height": height}, f"{out} holds the chain up to height {height}.")
 
 

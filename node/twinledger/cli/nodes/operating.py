@@ -9,15 +9,13 @@ from typing import Any, TypeVar
 
 import click
 
-from twinledger.cli.shell.connection import find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
+from twinledger.cli.shell.options import FILE, SECONDS, Command
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
-from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.credentials.profile import Profile
-from twinledger.devnet.layout import DEFAULT_IDENTITY
 from twinledger.ledger import names
 from twinledger.maintenance.node_status import shut_out_by_others
 
@@ -55,9 +53,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
     @click.option(
         "--node", "name", metavar="NODE", required=required, help="Its id or client address."
     )
-    @click.option("--devnet", type=DIRECTORY, help="The folder of its trial ledger (devnet).")
-    @click.option("--profile", type=FILE, help="The profile that names it.")
-    @click.option("--key", type=FILE, help="Call as the identity of this key file.")
+    @caller_options
     @click.option(
         "--timeout",
         "timeout_seconds",
@@ -77,23 +73,14 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
         timeout_seconds: float,
         **kwargs: Any,
     ) -> Any:
-        operated = _find(name, devnet, profile, key, timeout_seconds) if name else None
+        operated = None
+        if name:
+            trusted = find_target(devnet, None, profile).trusted
+            identity = find_caller(devnet, profile, key, name)
+            operated = Operated(name, trusted, identity, timeout_seconds)
         return command(*args, operated=operated, **kwargs)
 
     return with_operated
-
-
-def _find(
-    name: str, devnet: Path | None, profile: Path | None, key: Path | None, timeout_seconds: float
-) -> Operated:
-    """Finds the node; on a devnet its own member's admin calls, unless a key is named."""
-    target = find_target(devnet, None, profile)
-    identity = Identity.load(key, ask_passphrase) if key else target.identity
-    if key is None and target.devnet is not None:
-        for node in target.devnet.nodes:
-            if name in (node.name, node.client_address):
-                identity = target.devnet.identity(f"{node.member}/{DEFAULT_IDENTITY}")
-    return Operated(name, target.trusted, identity, timeout_seconds)
 
 
 @click.command(

@@ -9,9 +9,9 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.cli.shell.connection import find_caller, find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
+from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import NodeStatus
 from twinledger.client.connection.nodes import endpoints_named, endpoints_of
@@ -30,9 +30,7 @@ twinledger node status --node utility-1 --profile profile.toml --json
 )
 @click.option("--config", type=FILE, help="The node's settings file, node.toml.")
 @click.option("--node", "name", metavar="NODE", help="The node's id, or its client address.")
-@click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its trial ledger.")
-@click.option("--profile", type=FILE, help="With --node: the profile that names it.")
-@click.option("--key", type=FILE, help="Call as the identity of this key file.")
+@caller_options
 @click.option(
     "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
 )

@@ -325,10 +325,31 @@ def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity
     return (own, *others) if own else tuple(others)
 
 
-def find_caller(devnet: Path | None, profile: Path | None, key: Path | None) -> Identity | None:
-    """Returns the identity of `key`, else the target's; nodes answer only authenticated callers."""
+def find_caller(
+    devnet: Path | None, profile: Path | None, key: Path | None, node: str | None = None
+) -> Identity | None:
+    """Returns the identity of `key`, else the target's; nodes answer only authenticated callers.
+
+    A `node` of a devnet is called by the admin of its own member, who alone may operate it.
+    """
     if key is not None:
         return Identity.load(key, ask_passphrase)
     if not any((devnet, profile, *map(_from_environment, (DEVNET_VARIABLE, PROFILE_VARIABLE)))):
         return None
-    return find_target(devnet, None, profile).identity
+    target = find_target(devnet, None, profile)
+    if target.devnet is not None:
+        for each in target.devnet.nodes:
+            if node in (each.name, each.client_address):
+                return target.devnet.identity(f"{each.member}/{DEFAULT_IDENTITY}", ask_passphrase)
+    return target.identity
+
+
+def caller_options(command: Command) -> Command:
+    """Adds the options of `find_caller`, for a command that asks the one node of its `--node`."""
+    for option in (
+        click.option("--key", type=FILE, help="Call as the identity of this key file."),
+        click.option("--profile", type=FILE, help="With --node: the profile that names it."),
+        click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its devnet."),
+    ):
+        command = option(command)
+    return command

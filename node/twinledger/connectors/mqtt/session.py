@@ -7,7 +7,7 @@ in which its packet id might belong to another message.
 import asyncio
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -59,12 +59,9 @@ async def open_session(broker: BrokerSection, *, trial: bool = False) -> AsyncIt
     Raises:
         LedgerError: BROKER_UNREACHABLE, BROKER_REFUSED, BROKER_TLS_FAILED or CONFIG_INVALID.
     """
-    session = Session(broker, trial=trial)
-    try:
+    with closing(Session(broker, trial=trial)) as session:
         await session.connect()
         yield session
-    finally:
-        session.close()
 
 
 class Session:

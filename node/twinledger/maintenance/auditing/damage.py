@@ -6,6 +6,7 @@ too.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -112,15 +113,12 @@ def _record(store: str, kind: bytes, key: bytes) -> str:
 def _samples(store: Path) -> dict[bytes, bytes]:
     """Returns a key of each kind, from the middle so that it is neither first nor last."""
     samples = dict[bytes, bytes]()
-    database = _open(store)
-    try:
+    with closing(_open(store)) as database:
         for byte in range(256):
             kind = bytes([byte])
             keys = [key for key, _ in database.scan(kind, kind + b"\xff" * 8)]
             if keys:
                 samples[kind] = keys[len(keys) // 2]
-    finally:
-        database.close()
     return samples
 
 
@@ -129,11 +127,8 @@ def _open(store: Path) -> Database:
 
 
 def _edit(store: Path, change: Callable[[View], list[tuple[bytes, bytes | None]]]) -> None:
-    database = _open(store)
-    try:
+    with closing(_open(store)) as database:
         database.write(change(database), sync=True)
-    finally:
-        database.close()
 
 
 def _flip_record(store: str, key: bytes) -> Callable[[Path], None]:

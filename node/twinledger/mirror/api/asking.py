@@ -183,3 +183,4 @@ Since = Annotated[
 ]
 Until = Annotated[str | None, Query(description="The end by the same clock, which is excluded.")]
 After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]
+Limit = Annotated[int, Query(ge=1, description="The most entries.")]

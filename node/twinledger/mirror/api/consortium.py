@@ -14,7 +14,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.api.answering import ProofOptions, describe, page_answer
-from twinledger.mirror.api.asking import After, Asker
+from twinledger.mirror.api.asking import After, Asker, Limit
 from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
@@ -23,8 +23,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, model_key
 
 router: Final = APIRouter(tags=["Consortium"])
-
-_Limit = Annotated[int, Query(ge=1, description="The most entries.")]
 
 
 async def _record(
@@ -46,7 +44,7 @@ async def get_members(asker: Asker, options: ProofOptions) -> Response:
 async def list_identities(
     asker: Asker,
     member: Annotated[str | None, Query(description="Only those of this member.")] = None,
-    limit: _Limit = 100,
+    limit: Limit = 100,
     after: After = None,
 ) -> Response:
     """Returns identities by name, as they are now."""
@@ -55,7 +53,7 @@ async def list_identities(
 
 
 @router.get("/proposals", **describe(Page[ProposalDetail]))
-async def list_proposals(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+async def list_proposals(asker: Asker, limit: Limit = 100, after: After = None) -> Response:
     """Returns proposals as they are now, the newest first."""
     page = await asker.ask(consortium.proposals, limit=limit, after=after)
     return await page_answer(asker.request, page)
@@ -73,7 +71,7 @@ async def get_proposal(
 
 
 @router.get("/models", **describe(Page[ModelRecord]))
-async def list_models(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+async def list_models(asker: Asker, limit: Limit = 100, after: After = None) -> Response:
     """Returns the registered models by id."""
     page = await asker.ask(consortium.models, limit=limit, after=after)
     return await page_answer(asker.request, page)

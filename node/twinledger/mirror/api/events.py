@@ -11,7 +11,7 @@ height may be another block, and the hash gives that away.
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -20,12 +20,10 @@ from itertools import groupby
 from typing import Annotated, Final, Self
 
 from fastapi import APIRouter, Header, Query, Response
-from sqlalchemy import select
 from starlette.responses import StreamingResponse
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.consortium.members import load_consortium
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
@@ -33,8 +31,7 @@ from twinledger.mirror.api.answering import json_text
 from twinledger.mirror.api.asking import Asker, Asking
 from twinledger.mirror.api.exporting import InTurn
 from twinledger.mirror.api.schemas import schema_of
-from twinledger.mirror.database.schema import blocks
-from twinledger.mirror.reading import history
+from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.errors import body_of
 from twinledger.queries.updates import WHOLE_BLOCK
@@ -66,6 +63,10 @@ class _Position:
 
     cursor: Cursor
     block: str | None
+
+    @classmethod
+    def of(cls, cursor: Cursor, hashes: Mapping[int, str]) -> Self:
+        return cls(cursor, hashes[cursor.height][:_HASH_DIGITS])
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -177,11 +178,11 @@ def _batch(
     cursor = None if position is None else position.cursor
     batch = history.updates_after(view, cursor, twin_ids=twin_ids, prefix=prefix)
     heights = {batch.cursor.height, *(update.origin.height for update in batch.updates)}
-    hashes, events = _hashes(view, heights), []
+    hashes, events = chain.hashes(view, heights), []
     for cursor, updates in groupby(batch.updates, _cursor_of):
         content = UpdatesEvent(cursor, tuple(replace(each, cursor=cursor) for each in updates))
-        events.append(_Position(cursor, hashes[cursor.height]).event("updates", content))
-    end = _Position(batch.cursor, hashes[batch.cursor.height])
+        events.append(_Position.of(cursor, hashes).event("updates", content))
+    end = _Position.of(batch.cursor, hashes)
     return _Batch("".join(events), end, batch.complete)
 
 
@@ -189,16 +190,11 @@ def _require_block(view: View, position: _Position, caught_up: bool) -> None:
     """Raises CURSOR_CUT_OFF if the ledger does not have a position's block, and never will."""
     height = position.cursor.height
     if height <= view.height:
-        is_cut_off = _hashes(view, {height})[height] != position.block
+        is_cut_off = _Position.of(position.cursor, chain.hashes(view, {height})) != position
     else:  # without a recovery, this mirror is merely behind the one that gave the id
-        is_cut_off = caught_up and load_consortium(view.state).epoch > 0
+        is_cut_off = caught_up and consortium.current(view).epoch > 0
     if is_cut_off:
         raise LedgerError(Code.CURSOR_CUT_OFF, f"block {height}")
-
-
-def _hashes(view: View, heights: set[int]) -> dict[int, str]:
-    rows = view.rows(select(blocks.c.height, blocks.c.hash).where(blocks.c.height.in_(heights)))
-    return {row.height: row.hash[:_HASH_DIGITS] for row in rows}
 
 
 def _cursor_of(update: TwinUpdate) -> Cursor:

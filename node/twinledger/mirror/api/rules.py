@@ -6,7 +6,7 @@ from fastapi import APIRouter, Path, Query, Request, Response
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.api.answering import describe, json_answer, page_answer
-from twinledger.mirror.api.asking import After, Asker, Since, Until, read_body
+from twinledger.mirror.api.asking import After, Asker, Limit, Since, Until, read_body
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filters import time_of
@@ -27,12 +27,11 @@ _BODY: Final = {
     }
 }
 
-_Limit = Annotated[int, Query(ge=1, description="The most entries.")]
 _Twin = Annotated[str | None, Query(description="Only this twin.")]
 
 
 @router.get("/rules", **describe(Page[RuleSummary]))
-async def list_rules(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+async def list_rules(asker: Asker, limit: Limit = 100, after: After = None) -> Response:
     """Returns rules by name, as they are now, each with its newest and its accepted versions."""
     return await page_answer(asker.request, await asker.ask(rules.page, limit=limit, after=after))
 
@@ -52,7 +51,7 @@ async def list_firings(
     asker: Asker,
     rule: Annotated[str | None, Query(description="Only this rule, as `member/name`.")] = None,
     twin: _Twin = None,
-    limit: _Limit = 20,
+    limit: Limit = 20,
     after: After = None,
 ) -> Response:
     """Returns when and why rules fired or failed, the newest first.
@@ -78,7 +77,7 @@ async def try_rule(
     each_sample: Annotated[
         bool, Query(description="Replay each sample of a batch as a transaction of its own.")
     ] = False,
-    limit: _Limit = 100,
+    limit: Limit = 100,
 ) -> Response:
     """Replays history, and returns what a rule would have done. Nothing is written."""
     trial = await asker.ask(

@@ -24,7 +24,7 @@ from twinledger.mirror.reading import ranking, samples
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic
-from twinledger.mirror.reading.totals import SeriesTotals, of_series
+from twinledger.mirror.reading.samples import SeriesTotals
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.twins.range_totals import combined
 
@@ -92,7 +92,7 @@ async def get_totals(
     """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
     question = (twin, series, time_of("from", start) or 0, time_of("to", to) or 0)
     if not options.wanted:
-        return await options.proven(await asker.ask(of_series, *question, hourly), twin, None)
+        return await options.proven(await asker.ask(samples.totals, *question, hourly), twin, None)
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *question, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)

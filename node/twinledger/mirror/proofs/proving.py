@@ -27,7 +27,7 @@ from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
 from twinledger.mirror.reading import chain, history
-from twinledger.mirror.reading.mirror import Mirror, as_mirror, node_calls_per_second
+from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import (
@@ -123,12 +123,8 @@ async def prove_record(
     mirror: Mirror, identity: str, key: bytes, question: Callable[[View], Answer]
 ) -> tuple[Answer, Proof]:
     """Returns the answer to a question about one record of the state, and that record's proof."""
-
-    def prepare(view: View) -> tuple[Answer, _Attempt, float]:
-        return question(view), _record(view, key), node_calls_per_second(view)
-
-    answer, attempt, rate = await mirror.ask(identity, prepare)
-    return answer, await _first(mirror, identity, [attempt], rate)
+    answer, attempt = await mirror.ask(identity, lambda view: (question(view), _record(view, key)))
+    return answer, await _first(mirror, identity, [attempt])
 
 
 async def prove_twin(
@@ -136,30 +132,27 @@ async def prove_twin(
 ) -> Proof:
     """Returns the proof of a whole twin, or of those parts that the identity may read."""
 
-    def prepare(view: View) -> tuple[int, float]:
+    def prepare(view: View) -> int:
         view.twin(twin_id)
-        return view.height, node_calls_per_second(view)
+        return view.height
 
-    height, rate = await mirror.ask(identity, prepare, at=height)
-    whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height), rate)
+    height = await mirror.ask(identity, prepare, at=height)
+    whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height))
     parts = await mirror.ask(identity, _readable_parts, whole.proven.disclosed, at=height)
-    return whole if parts is None else await _first(mirror, identity, [parts], rate)
+    return whole if parts is None else await _first(mirror, identity, [parts])
 
 
 async def _prove(
     mirror: Mirror, identity: str, plan: Callable[..., Sequence[_Attempt]], *args: Any
 ) -> Proof:
-    attempts, rate = await mirror.ask(
-        identity, lambda view: (plan(view, *args), node_calls_per_second(view))
-    )
-    return await _first(mirror, identity, attempts, rate)
+    return await _first(mirror, identity, await mirror.ask(identity, plan, *args))
 
 
-async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt], rate: float) -> Proof:
+async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt]) -> Proof:
     """Returns the checked proof of the first attempt that the node has not pruned."""
     for attempt in attempts:
         try:
-            proof = await _fetch(mirror, identity, attempt.question, rate)
+            proof = await _fetch(mirror, identity, attempt.question)
         except LedgerError as error:
             if error.code is not Code.PRUNED or attempt is attempts[-1]:
                 raise
@@ -184,10 +177,10 @@ def _with_one_effect(proof: Proof, wanted: bytes) -> Proof:
     return Proof(raw, verify(raw, proof.proven.chain_id))
 
 
-async def _fetch(mirror: Mirror, identity: str, question: Question, rate: float) -> Proof:
-    with await mirror.proofs.take(identity, rate), as_mirror():
+async def _fetch(mirror: Mirror, identity: str, question: Question) -> Proof:
+    async with mirror.at_node(identity) as ledger:
         try:
-            return await mirror.follower.ledger.prove(question, timeout_seconds=FETCHING_S)
+            return await ledger.prove(question, timeout_seconds=FETCHING_S)
         except LedgerError as error:
             if error.code is Code.TRANSACTION_NOT_FOUND:  # the mirror has it, so it did exist
                 raise LedgerError(Code.PRUNED, "only the mirror has that transaction") from error

@@ -6,7 +6,7 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
-* the questions: `twins` with `details`, `history`, `samples`, `totals`, `ranking`, `menus`,
+* the questions: `twins` with `details`, `history`, `samples`, `ranking`, `menus`,
   `chain`, `consortium`, `overview`, and `rules` with `past_values`;
 * `contents`, the one question that also needs the node: private values and files;
 * `sql`, from which the questions about twins are built.

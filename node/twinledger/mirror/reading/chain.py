@@ -4,6 +4,7 @@ Every identity may read headers. A block's transactions are for admins and audit
 transaction only if an identity of their member signed it.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -91,6 +92,11 @@ def block(view: View, height: int) -> BlockSummary:
     if row is None:
         raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {view.height}")
     return _summary(view, row)
+
+
+def hashes(view: View, heights: Collection[int]) -> dict[int, str]:
+    """Returns the hashes of some blocks in hex, by height."""
+    return dict(view.rows(select(_BLOCKS.height, _BLOCKS.hash).where(_BLOCKS.height.in_(heights))))
 
 
 def height_at(view: View, time_us: int) -> int:

@@ -19,7 +19,7 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import MemberName, member_of
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor, node_calls_per_second
+from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor
 from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.content.records import Content, find_content, find_version
@@ -103,8 +103,8 @@ def permit(view: View, reference: Reference, own_member: MemberName) -> None:
 
 def _permitted(
     view: View, records: Sequence[Content], own_member: MemberName
-) -> tuple[list[ContentDetail], float]:
-    """Returns records with their units or refusals, and the rate at which to ask the node."""
+) -> list[ContentDetail]:
+    """Returns records with their units or refusals."""
     models, details = Models(view), []
     for record in records:
         try:
@@ -114,7 +114,7 @@ def _permitted(
         else:
             unit, label = models.words(view.twin(record.twin_id).model, record.path)
             details.append(ContentDetail(record, unit=unit, label=label))
-    return details, node_calls_per_second(view)
+    return details
 
 
 async def open_all(
@@ -123,10 +123,13 @@ async def open_all(
     """Returns versions with their values or headers. A silent node only gives them a `refusal`."""
     if not records:
         return []
-    details, rate = await mirror.ask(identity, _permitted, records, _member(mirror))
+    details = await mirror.ask(identity, _permitted, records, _member(mirror))
     wanted = [each.record.reference for each in details if each.refusal is None]
+    if not wanted:
+        return details
     try:
-        opened = await _open(mirror, identity, wanted, rate) if wanted else []
+        async with mirror.at_node(identity) as ledger:
+            opened = await ledger.content.open(wanted, timeout_seconds=ASKING_S)
     except LedgerError as error:
         return [replace(each, refusal=each.refusal or error.code.value) for each in details]
     answers = iter(opened)
@@ -139,13 +142,6 @@ async def open_one(mirror: Mirror, identity: str, record: Content) -> ContentDet
     if detail.refusal:
         raise LedgerError(Code(detail.refusal), str(record.reference))
     return detail
-
-
-async def _open(
-    mirror: Mirror, identity: str, references: Sequence[Reference], rate: float
-) -> list[OpenedContent]:
-    with await mirror.proofs.take(identity, rate), as_mirror():
-        return await mirror.follower.ledger.content.open(references, timeout_seconds=ASKING_S)
 
 
 def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
@@ -178,13 +174,9 @@ async def chunks(
 
 async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> list[HolderStatus]:
     """Returns the holders' verified statements, to whoever may read a path's record."""
-
-    def prepare(view: View) -> float:
-        get(view, twin_id, path)
-        return node_calls_per_second(view)
-
-    with await mirror.proofs.take(identity, await mirror.ask(identity, prepare)), as_mirror():
-        every = await mirror.follower.ledger.content.status(twin_id, path)
+    await mirror.ask(identity, get, twin_id, path)
+    async with mirror.at_node(identity) as ledger:
+        every = await ledger.content.status(twin_id, path)
     # The others lie below the path, and may be hidden.
     return [each for status in every if status.path == path for each in status.holders]
 

@@ -45,6 +45,8 @@ BLOCKS_EXAMINED: Final = 1_000
 
 _WITHHELD: Final = "made a change that this identity may not read"
 _UPDATES: Final = schema.updates.c
+EFFECTIVE_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
+"""The time of a row of `updates`: the device's if it stated one, else the block's."""
 _POSITION: Final = (_UPDATES.height, _UPDATES.transaction_index, _UPDATES.operation_index)
 
 
@@ -71,9 +73,8 @@ def of_twin(
     if paging.position:
         query = query.where(_UPDATES.version < paging.position[0])
     if until_us is not None and view.visibility.whole:  # others may not learn a withheld time
-        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
         has_samples = _UPDATES.kind == EventKind.SAMPLES_RECORDED.value
-        query = query.where(or_(time_us <= clamped(until_us), has_samples))
+        query = query.where(or_(_is_until(until_us), has_samples))
     examined = limit if until_us is None else PAGE_MAX
     rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(examined + 1))
     updates, version = list[TwinUpdate](), 0
@@ -97,8 +98,7 @@ def raised(
         _UPDATES.twin_id == twin_id, _UPDATES.height <= view.height, _UPDATES.kind == kind
     )
     if until_us is not None:
-        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
-        query = query.where(time_us <= clamped(until_us))
+        query = query.where(_is_until(until_us))
     # For others than these, a short list would tell how many events are withheld.
     examined = limit if view.visibility.whole else PAGE_MAX
     messages = _read(view, view.rows(query.order_by(_UPDATES.version.desc()).limit(examined)))
@@ -115,8 +115,7 @@ def last_put(view: View, content: Content, until_us: int | None) -> Content | No
         _UPDATES.height <= view.height,
     )
     if until_us is not None:
-        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
-        query = query.where(time_us <= clamped(until_us)).order_by(time_us.desc())
+        query = query.where(_is_until(until_us)).order_by(EFFECTIVE_TIME.desc())
     rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(1))
     message = next(_read(view, rows), None)
     return message and as_put_by(TwinUpdate.from_message(message), content)
@@ -215,6 +214,10 @@ def _check_cursor(view: View, cursor: Cursor) -> None:
     if max(1, first_needed) < view.history_from:
         detail = f"the mirror has every update from height {view.history_from} on"
         raise LedgerError(Code.PRUNED, detail)
+
+
+def _is_until(time_us: int) -> Sql:
+    return clamped(time_us) >= EFFECTIVE_TIME
 
 
 def _pair(cursor: Cursor) -> Sql:

@@ -2,12 +2,13 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
@@ -57,7 +58,6 @@ class Mirror:
         database: Its database.
         follower: Its connection to the node.
         now_us: Returns the time at which identities and rules expire.
-        proofs: The turns at fetching a proof, a private value or statements from the node.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         exports: The turns at sending a whole list as a file.
         downloads: The turns at passing a file on from the node.
@@ -74,7 +74,7 @@ class Mirror:
         self._closed = False
         self._threads = Turns("questions", THREADS, THREADS - 1)
         # The node runs one read of an identity at a time, so following waits behind each proof.
-        self.proofs = Turns("proofs", 2, 1)
+        self._node_reads = Turns("proofs", 2, 1)
         self.submissions = Turns("transactions", 64, 32)
         self.exports = Turns("exports", 8, 4)
         self.downloads = Turns("downloads", 4, 2)
@@ -114,6 +114,17 @@ class Mirror:
         # A thread cannot be cancelled, so it keeps its turn even if the asker has left.
         running.add_done_callback(partial(_end, turn))
         return await asyncio.shield(running)
+
+    @asynccontextmanager
+    async def at_node(self, identity: str) -> AsyncIterator[Ledger]:
+        """Waits for an identity's turn to read from the node, and yields the mirror's own client.
+
+        Raises:
+            LedgerError: as `ask`; CONNECTION_LOST while the node is silent or refuses the mirror.
+        """
+        rate = await self.ask(identity, node_calls_per_second)
+        with await self._node_reads.take(identity, rate), as_mirror():
+            yield self.follower.ledger
 
     async def require_ready(self) -> None:
         """Raises unless the mirror has caught up with its node, and a question is answered now."""

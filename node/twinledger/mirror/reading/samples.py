@@ -6,6 +6,7 @@ is answered like one that does not exist: without values.
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any, Final
 
 from sqlalchemy import BigInteger, Row, bindparam, literal, null, select, tuple_
@@ -32,6 +33,7 @@ from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, clamped
 from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
 from twinledger.mirror.reading.view import View
+from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.totals import HOUR_US
 
@@ -225,3 +227,32 @@ def _merged(first: Bucket | None, second: Bucket) -> Bucket:
     count, total = first.count + second.count, first.sum + second.sum
     least, greatest = min(first.min, second.min), max(first.max, second.max)
     return Bucket(first.from_us, first.to_us, count, least, greatest, total, total / count)
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesTotals:
+    """The totals that the ledger itself keeps of a series.
+
+    Attributes:
+        totals: Those of the whole range.
+        periods: The months, days and hours that make it up, in order.
+        height: The height at which they were read.
+    """
+
+    twin_id: str
+    series: str
+    totals: Totals
+    periods: tuple[Totals, ...]
+    height: int
+
+
+def totals(
+    view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
+) -> SeriesTotals:
+    """Returns the totals from one full hour until before another, or raises ACCESS_DENIED."""
+    keys = covering_keys(twin_id, series, from_us, to_us, hourly=hourly)
+    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
+        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
+        raise LedgerError(Code.ACCESS_DENIED, detail)
+    periods = tuple(of_periods(keys, view.state.get))
+    return SeriesTotals(twin_id, series, combined(periods), periods, view.height)

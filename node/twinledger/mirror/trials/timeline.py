@@ -12,6 +12,7 @@ from sqlalchemy import Row, Select, func, select
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.history import EFFECTIVE_TIME
 from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -23,7 +24,6 @@ _CHARACTERS_PER_ROW: Final = 64
 _CHANGES: Final = schema.changes.c
 _SAMPLES: Final = schema.samples.c
 _UPDATES: Final = schema.updates.c
-_OWN_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
 
 
 class Write(NamedTuple):
@@ -67,7 +67,7 @@ class Timeline:
         ]
         if self.every_update:
             of_twin = [_UPDATES.twin_id == self.twin_id]
-            queries.append(self._span(_UPDATES, of_twin, period.includes(_OWN_TIME)))
+            queries.append(self._span(_UPDATES, of_twin, period.includes(EFFECTIVE_TIME)))
         ends = [end for query in queries for end in self.view.row(query) if end is not None]
         return range(min(ends), max(ends) + 1) if ends else range(0)
 
@@ -75,7 +75,7 @@ class Timeline:
         """Yields whole transactions, reading at most so many rows from each table."""
         updates = select(
             *(_UPDATES.version, _UPDATES.kind, _UPDATES.height, _UPDATES.transaction_index),
-            *(_UPDATES.authors, _UPDATES.block_time_us, _OWN_TIME.label("time_us")),
+            *(_UPDATES.authors, _UPDATES.block_time_us, EFFECTIVE_TIME.label("time_us")),
         ).where(_UPDATES.twin_id == self.twin_id)
         samples = select(
             *(_SAMPLES.version, _SAMPLES.series, _SAMPLES.time_us, _SAMPLES.number, _SAMPLES.json)

@@ -1,6 +1,6 @@
 """The HTTP server: who is asking, and whether they may (decision 0043).
 
-The other parts use `settings`, `server`, `application`, `visitors` and `errors`.
+The other parts use `settings`, `server`, `guard`, `visitors` and `errors`.
 
 To follow a request, read `connections`, `tls`, `guard`, `origins` (which site sent it), `admission`
 (who did), `passwords` and `sessions`. `logins` is the file behind them, and `entrance` the form.

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
+from fastapi import FastAPI
 from starlette.requests import ClientDisconnect, HTTPConnection, Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -16,7 +17,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web import entrance, headers, origins, pages
 from twinledger.mirror.web.admission import Admission
-from twinledger.mirror.web.errors import error_response
+from twinledger.mirror.web.errors import answer_errors, error_response
 from twinledger.mirror.web.limits import Allowance
 from twinledger.mirror.web.server import hang_up
 from twinledger.mirror.web.settings import Settings
@@ -193,3 +194,19 @@ def _bounded_body(
         return message
 
     return bounded
+
+
+def guarded_application(mirror: Mirror, settings: Settings) -> FastAPI:
+    """Returns an application in which every route, also one added later, is behind the guard."""
+    # FastAPI's own pages of documentation load their scripts from the internet.
+    app = FastAPI(
+        title="twinledger mirror",
+        version="1",
+        openapi_url=None,
+        docs_url=None,
+        redoc_url=None,
+        redirect_slashes=False,
+    )
+    answer_errors(app)
+    app.add_middleware(Guard, mirror=mirror, settings=settings)
+    return app

@@ -32,7 +32,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.web import application, logins, server
+from twinledger.mirror.web import guard, logins, server
 from twinledger.mirror.web.settings import Settings
 from twinledger.twins.access_rules import Effect, Permission
 
@@ -181,7 +181,7 @@ def rig_in(folder: Path, database_url: str) -> Iterator[Rig]:
 def _running(
     mirror: Mirror, settings: Settings, port: server.Port
 ) -> Iterator[asyncio.AbstractEventLoop]:
-    app = application.create(mirror, settings)
+    app = guard.guarded_application(mirror, settings)
     app.include_router(routes.router)
     app.include_router(aas.router)
     started: Future[asyncio.AbstractEventLoop] = Future()

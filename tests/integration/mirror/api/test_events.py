@@ -92,7 +92,9 @@ def test_a_cursor_ahead_of_the_mirror_is_refused_for_now_and_after_a_recovery_fo
     monkeypatch.setattr(events, "CATCHING_UP_S", 0.01)
     ahead = f"999999:0:{'a' * 16}"
     assert rig.refusal("/events", after=ahead) == (400, "HEIGHT_NOT_REACHED")
-    monkeypatch.setattr(events, "load_consortium", lambda _: SimpleNamespace(epoch=1))
+    monkeypatch.setattr(
+        "twinledger.mirror.reading.consortium.current", lambda _: SimpleNamespace(epoch=1)
+    )
     until(lambda: rig.mirror.follower.progress.lag == 0, "the mirror to catch up")
     assert rig.refusal("/events", after=ahead) == (410, "CURSOR_CUT_OFF")
 

@@ -15,6 +15,7 @@ from tests.unit.client.fake_node import FakeNode
 from tests.unit.ledger.refusals import refused
 from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
+from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -59,3 +60,18 @@ def test_the_error_names_the_command_to_type(monkeypatch: pytest.MonkeyPatch) ->
     for identity, own in ((None, ""), (Identity.generate("utility/admin"), " --node utility-1")):
         with refused(Code.NOT_AGREED, f"`twinledger {again}{own}`"):
             connection.Connection(connection.Target(trusted, identity), 1.0).run(work)
+
+
+def test_a_devnets_node_is_backed_up_by_the_admin_of_its_own_member(
+    run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    callers = []
+
+    def back_up(_name: str, _trusted: Profile, identity: Identity, _out: Path) -> int:
+        callers.append(identity.name)
+        return 0
+
+    monkeypatch.setattr("twinledger.maintenance.live_backup.back_up_running", back_up)
+    devnet = create(tmp_path / "D", 2).path
+    run("node", "backup", "--node", "maintenance-1", "--devnet", devnet, tmp_path / "backup")
+    assert callers == ["maintenance/admin"]

@@ -18,8 +18,7 @@ from twinledger.ledger.heads.note import encode_note
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.trees.history_tree import root
 from twinledger.mirror.database import schema, subtrees
-from twinledger.mirror.tiles.answers import answer
-from twinledger.mirror.tiles.naming import Tile, number_path
+from twinledger.mirror.tiles import Tile, answer, number_path
 
 ORIGIN = f"twinledger/{'ab' * 32}"
 LOG = SigningKey.load(b"log".ljust(32, b"."))
