@@ -47,9 +47,9 @@ def test_every_scenario_guards_a_feature() -> None:
 
 
 def test_every_file_of_the_core_is_in_the_table_or_is_exempt() -> None:
-    words = {"__init__", "types", "value", "errors", "configuration", "messages", "invariant"}
-    faces = {"ready", "settings", "dropped"}
-    core = {path.stem for path in (ROOT / SOURCES[0]).glob("*.py")}
+    words = {"__init__", "types", "errors", "configuration", "messages"}
+    faces = {"ready", "settings"}
+    core = {path.stem for path in (ROOT / SOURCES[0]).rglob("*.py")}
     listed = {name for _, files, _ in features() for name in named(files)}
     assert core - listed - words - faces == set()
 

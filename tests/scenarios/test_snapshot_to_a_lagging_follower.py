@@ -162,14 +162,3 @@ def test_an_offer_counts_only_while_its_leader_is_heard(cluster: Cluster) -> Non
     cluster.tick(times=1)
 
     assert cluster["a"].commit == cluster["b"].commit == 7
-
-
-def test_a_failed_stream_leads_back_to_a_new_offer(cluster: Cluster) -> None:
-    cluster.nodes["c"].hold_snapshots = True
-    cluster.tick(times=4)
-    assert len(offers(cluster)) == 1
-
-    cluster["a"].snapshot_sent(C, delivered=False)
-    cluster.tick(times=1)
-
-    assert len(offers(cluster)) == 2

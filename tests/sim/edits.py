@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from twinledger.consensus.stepping import HANDLERS
+from twinledger.consensus.transitions.stepping import HANDLERS
 
 
 def edit(patch: pytest.MonkeyPatch, owner: Any, name: str, old: str, new: str) -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from twinledger.consensus import election
+from twinledger.consensus.transitions import election
 from twinledger.simulation import run
 
 QUIET: dict[str, Any] = {

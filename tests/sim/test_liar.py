@@ -11,7 +11,7 @@ import pytest
 
 from tests.conftest import SEED_LINE
 from tests.lengths import endurance
-from twinledger.consensus import proof_checks
+from twinledger.consensus.transitions import proof_checks
 from twinledger.simulation import InvariantBroken, Lies, run
 
 GROUP = 10

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.consensus import heartbeats, reads
+from twinledger.consensus.transitions import heartbeats, reads
 from twinledger.simulation import InvariantBroken, run
-from twinledger.simulation.history import Call, History
-from twinledger.simulation.linearizability import explained, first_unexplained
 from twinledger.simulation.machine import Action, Operation, operation_id
+from twinledger.simulation.workload.history import Call, History
+from twinledger.simulation.workload.linearizability import explained, first_unexplained
 
 from .edits import edit
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from twinledger.simulation import InvariantBroken, Knobs, draw_knobs, run
-from twinledger.simulation.clients import Clients
 from twinledger.simulation.context import create_context
-from twinledger.simulation.history import History
 from twinledger.simulation.machine import Machine
+from twinledger.simulation.workload.clients import Clients
+from twinledger.simulation.workload.history import History
 
 NARROW: dict[str, Any] = {
     "election_ticks": 6,

@@ -10,14 +10,15 @@ from typing import Any
 
 import pytest
 
-from twinledger.consensus import HardState, Index, committing, following
+from twinledger.consensus import HardState, Index
 from twinledger.consensus.raft import Raft
+from twinledger.consensus.transitions import committing, following
 from twinledger.simulation import InvariantBroken, run
+from twinledger.simulation.checks.durability_checks import DurabilityChecker
+from twinledger.simulation.checks.membership_checks import MembershipChecker
+from twinledger.simulation.checks.observer import Observer
 from twinledger.simulation.disk import Disk, Mark
-from twinledger.simulation.durability_checks import DurabilityChecker
 from twinledger.simulation.journal import Journal
-from twinledger.simulation.membership_checks import MembershipChecker
-from twinledger.simulation.observer import Observer
 from twinledger.simulation.replica import Replica
 
 from .edits import edit

@@ -10,11 +10,12 @@ import pytest
 
 from tests.lengths import only_full
 from twinledger.consensus import configuration
-from twinledger.simulation import draw_knobs, membership_checks
+from twinledger.simulation import draw_knobs
+from twinledger.simulation.checks import membership_checks
 from twinledger.simulation.disk import Disk
 from twinledger.simulation.errors import InvariantBroken
+from twinledger.simulation.faults.nemesis import Nemesis
 from twinledger.simulation.lifecycle import Lifecycle
-from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.process import Process
 from twinledger.simulation.world import World
 

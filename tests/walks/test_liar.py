@@ -17,7 +17,7 @@ from twinledger.client.connection.failures import NotAccepted
 from twinledger.client.connection.nodes import Nodes
 from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.client.sending.sender import Sender
-from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
+from twinledger.consensus import Index, Message, NodeId, Raft
 from twinledger.consensus.messages import (
     Append,
     PreVoteResponse,
@@ -25,6 +25,7 @@ from twinledger.consensus.messages import (
     ReadResponse,
     StaleTerm,
 )
+from twinledger.consensus.transitions import election, roles
 from twinledger.ledger.roles import Role
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.replica import Replica

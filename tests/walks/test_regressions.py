@@ -18,7 +18,7 @@ from twinledger.cli.root import root
 from twinledger.client import OutcomeUnknown, identities
 from twinledger.client import operations as op
 from twinledger.client.reading import twin_requests
-from twinledger.consensus import election
+from twinledger.consensus.transitions import election
 from twinledger.credentials.node_keys import public_transports
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError

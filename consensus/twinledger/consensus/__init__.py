@@ -7,13 +7,10 @@ thread, and it never raises because of a peer's message.
 
 Read in this order:
 
-- values: types, configuration, quorum_proof, messages, ready
+- values: types, errors, configuration, changes, quorum_proof, messages, ready
 - interface: settings, raft
-- state: quorum, log, progress, outbox, core
-- elections: roles, stepping, election, latency, proof_checks
-- replication: appending, replication, following, committing
-- membership: changes, membership
-- the rest: reads, transfer, snapshots, heartbeats, validation
+- state: quorum, log, progress, core
+- transitions/, which change that state
 
 docs/consensus.md describes the protocol as a whole.
 """
@@ -25,6 +22,7 @@ from twinledger.consensus.errors import (
     ChangeInProgress,
     ConfigurationError,
     ConsensusError,
+    InvariantViolation,
     LeaderNotReady,
     NodeRemoved,
     NotCaughtUp,
@@ -36,8 +34,8 @@ from twinledger.consensus.errors import (
     VerdictPending,
     VerdictRefused,
     WarrantNotCommitted,
+    invariant,
 )
-from twinledger.consensus.invariant import InvariantViolation, invariant
 from twinledger.consensus.log import LogReader
 from twinledger.consensus.messages import (
     Append,

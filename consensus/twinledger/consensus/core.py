@@ -1,4 +1,4 @@
-"""The state of one node. It only holds data; the other modules change it.
+"""The state of one node. It only holds data; the modules of `transitions` change it.
 
 Only `roles` writes term, vote, role, leader and refused_leader. Only `membership` writes the
 configurations and the set of peers. Only `progress` changes the state of a follower.
@@ -7,12 +7,11 @@ configurations and the set of peers. Only `progress` changes the state of a foll
 from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from enum import StrEnum
 
 from twinledger.consensus.configuration import Configuration
-from twinledger.consensus.dropped import Reason
 from twinledger.consensus.log import Log
 from twinledger.consensus.messages import Message
-from twinledger.consensus.outbox import Outbox
 from twinledger.consensus.progress import Progress
 from twinledger.consensus.quorum_proof import QuorumProof, Signatures
 from twinledger.consensus.ready import SnapshotToInstall
@@ -27,6 +26,95 @@ from twinledger.consensus.types import (
     Term,
     Verdict,
 )
+
+
+@dataclass(slots=True)
+class Ticket:
+    """One Persist that the driver has received and not yet reported.
+
+    When the log is truncated below a ticket's end, that end is lowered: the entries it wrote were
+    overwritten, and even if the same entries come back, only the later write counts (etcd's append
+    race, ABA).
+    """
+
+    sequence: int
+    end: Index
+    """Everything up to here is durable once this Persist is synced; 0 if it carried no entry."""
+    own_vote: Term | None
+    """The term in which this Persist makes the node's vote for itself durable."""
+
+
+class Outbox:
+    """The queued messages and outstanding persists of one node."""
+
+    __slots__ = ("after_sync", "messages", "sequence", "tickets")
+
+    def __init__(self) -> None:
+        self.messages: list[Message] = []
+        self.after_sync: list[Message] = []
+        self.tickets: deque[Ticket] = deque()
+        self.sequence = 0
+
+    def take_messages(self) -> tuple[Message, ...]:
+        """Returns and clears the messages that may be sent at once."""
+        if not self.messages:
+            return ()
+        messages = tuple(self.messages)
+        self.messages.clear()
+        return messages
+
+    def take_after_sync(self) -> tuple[Message, ...]:
+        """Returns and clears the messages that may be sent once all earlier writes are durable."""
+        if not self.after_sync:
+            return ()
+        after_sync = tuple(self.after_sync)
+        self.after_sync.clear()
+        return after_sync
+
+    def issue(self, end: Index, own_vote: Term | None) -> int:
+        """Records a new Persist and returns its sequence number."""
+        self.sequence += 1
+        self.tickets.append(Ticket(self.sequence, end, own_vote))
+        return self.sequence
+
+    def settle(self, sequence: int) -> list[Ticket]:
+        """Removes and returns the tickets up to this sequence number."""
+        settled: list[Ticket] = []
+        while self.tickets and self.tickets[0].sequence <= sequence:
+            settled.append(self.tickets.popleft())
+        return settled
+
+    def supersede(self, from_index: Index) -> None:
+        """Lowers the ends of the outstanding persists below this truncated index."""
+        for ticket in self.tickets:
+            ticket.end = min(ticket.end, Index(from_index - 1))
+
+
+class Reason(StrEnum):
+    """One reason a message was dropped."""
+
+    WRONG_RECIPIENT = "wrong_recipient"
+    UNKNOWN_SENDER = "unknown_sender"
+    REMOVED_SENDER = "removed_sender"
+    PAST_TERM = "past_term"
+    IMPOSSIBLE_TERM = "impossible_term"
+    UNPROVEN_TERM = "unproven_term"
+    UNPROVEN_LEADER = "unproven_leader"
+    FORGED_VOTE = "forged_vote"
+    IMPOSSIBLE_INDEX = "impossible_index"
+    BROKEN_ENTRIES = "broken_entries"
+    BAD_CONFIGURATION = "bad_configuration"
+    LEADER_ALIVE = "leader_alive"
+    SECOND_LEADER = "second_leader"
+    REFUSED_LEADER = "refused_leader"
+    CONFIGURATION_WAITS = "configuration_waits"
+    CONFIGURATION_REFUSED = "configuration_refused"
+    TOO_MUCH_UNCOMMITTED = "too_much_uncommitted"
+    CONTENT_DIFFERS = "content_differs"
+    NOT_LEADER = "not_leader"
+    LATE_VOTE = "late_vote"
+    NOT_ASKED = "not_asked"
+    READS_FULL = "reads_full"
 
 
 @dataclass(frozen=True, slots=True)

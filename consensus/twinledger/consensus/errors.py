@@ -100,3 +100,18 @@ class VerdictPending(ConfigurationError):
 
 class VerdictRefused(ConfigurationError):
     """The ledger at the warrant height does not call for this change."""
+
+
+class InvariantViolation(Exception):
+    """The node's own state contradicts itself.
+
+    A violated invariant means that this node's own code or memory is wrong. Nothing may catch it
+    and continue: the driver stops the node. Bad messages from peers are different: they are dropped
+    and counted.
+    """
+
+
+def invariant(condition: bool, message: str) -> None:
+    """Raises InvariantViolation unless the condition is true. The message is a constant."""
+    if not condition:
+        raise InvariantViolation(message)

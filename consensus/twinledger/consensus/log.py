@@ -8,7 +8,7 @@ from bisect import bisect_right
 from itertools import pairwise
 from typing import Protocol
 
-from twinledger.consensus.invariant import invariant
+from twinledger.consensus.errors import invariant
 from twinledger.consensus.messages import Snapshot
 from twinledger.consensus.types import Entry, Index, Term
 

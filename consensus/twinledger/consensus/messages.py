@@ -6,8 +6,7 @@ both once let a rejection advance the commit index (CCF, NSDI 2025).
 
 from twinledger.consensus.configuration import Configuration
 from twinledger.consensus.quorum_proof import QuorumProof
-from twinledger.consensus.types import Entry, Index, NodeId, Term
-from twinledger.consensus.value import value
+from twinledger.consensus.types import Entry, Index, NodeId, Term, value
 
 
 @value

@@ -19,8 +19,7 @@ from enum import IntEnum
 from itertools import pairwise
 from typing import Final, Protocol, Self
 
-from twinledger.consensus.types import MAX_NUMBER, NodeId, Term
-from twinledger.consensus.value import value
+from twinledger.consensus.types import MAX_NUMBER, NodeId, Term, value
 
 _HEADER: Final = struct.Struct(">QB")
 _STATEMENT: Final = struct.Struct(">BQ")

@@ -3,7 +3,16 @@
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
-from twinledger.consensus import (
+from twinledger.consensus.configuration import Configuration, Nodes
+from twinledger.consensus.core import Core
+from twinledger.consensus.errors import NotLeader, ProposalsFull, TransferInProgress, invariant
+from twinledger.consensus.log import Log, LogReader
+from twinledger.consensus.messages import Message, Snapshot
+from twinledger.consensus.progress import Progress
+from twinledger.consensus.quorum_proof import QuorumProof, Signatures
+from twinledger.consensus.ready import Persist, Ready
+from twinledger.consensus.settings import Settings
+from twinledger.consensus.transitions import (
     appending,
     committing,
     election,
@@ -17,16 +26,6 @@ from twinledger.consensus import (
     stepping,
     transfer,
 )
-from twinledger.consensus.configuration import Configuration, Nodes
-from twinledger.consensus.core import Core
-from twinledger.consensus.errors import NotLeader, ProposalsFull, TransferInProgress
-from twinledger.consensus.invariant import invariant
-from twinledger.consensus.log import Log, LogReader
-from twinledger.consensus.messages import Message, Snapshot
-from twinledger.consensus.progress import Progress
-from twinledger.consensus.quorum_proof import QuorumProof, Signatures
-from twinledger.consensus.ready import Persist, Ready
-from twinledger.consensus.settings import Settings
 from twinledger.consensus.types import (
     BLOCK,
     CANDIDATE,
@@ -194,12 +193,6 @@ class Raft:
     def snapshot_failed(self, snapshot: Snapshot) -> None:
         """Called when the snapshot was refused or could not be fetched."""
         snapshots.failed(self._core, snapshot)
-
-    def snapshot_sent(self, peer: NodeId, *, delivered: bool) -> None:
-        """Called when streaming a snapshot to this peer has ended."""
-        progress = self._core.peers.get(peer)
-        if progress is not None and not delivered:
-            snapshots.give_up(progress)
 
     def unreachable(self, peer: NodeId) -> None:
         """Called when sending to this peer failed, so that messages were lost."""

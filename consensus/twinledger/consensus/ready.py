@@ -10,8 +10,7 @@
 """
 
 from twinledger.consensus.messages import Message, Snapshot
-from twinledger.consensus.types import Entry, HardState, Index, NodeId, ReadState
-from twinledger.consensus.value import value
+from twinledger.consensus.types import Entry, HardState, Index, NodeId, ReadState, value
 
 
 @value

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from twinledger.consensus.invariant import invariant
+from twinledger.consensus.errors import invariant
 from twinledger.consensus.types import NodeId
 
 

@@ -2,10 +2,9 @@
 
 import hashlib
 import struct
+from dataclasses import dataclass
 from enum import IntEnum, StrEnum
-from typing import Final, NewType
-
-from twinledger.consensus.value import value
+from typing import Final, NewType, TypeVar, dataclass_transform
 
 Term = NewType("Term", int)
 Index = NewType("Index", int)
@@ -21,6 +20,18 @@ ENTRY_OVERHEAD_BYTES: Final = 64
 
 _ENTRY_DOMAIN: Final = b"twinledger/v1/entry\x00"
 _ENTRY_FIELDS: Final = struct.Struct(">QQB")
+
+Kind = TypeVar("Kind")
+
+
+@dataclass_transform(frozen_default=True)
+def value(kind: type[Kind]) -> type[Kind]:
+    """Makes a dataclass with slots, equality and a hash, frozen for mypy only.
+
+    A frozen dataclass sets every field through `object.__setattr__`, which makes construction three
+    times as expensive, and messages are created in every step of every node.
+    """
+    return dataclass(slots=True, unsafe_hash=True)(kind)
 
 
 class EntryKind(IntEnum):

@@ -18,11 +18,9 @@ Read in this order:
 - basics: knobs, randomness, scheduler, trace, errors
 - one node: journal, disk, machine, process
 - running nodes: context, network, replica, snapshots, lifecycle
-- clients: requests, clients, history, linearizability
-- membership: governance, membership_workload, replacement
-- invariants: observer, membership_checks, durability_checks, convergence
-- faults: nemesis, partitions, targeted_faults, liar, liar_checks
-- the whole: world, runner (the entry point)
+- membership: governance, replacement
+- workload/ (the clients), checks/ (the invariants) and faults/
+- the whole: convergence, world, runner (the entry point)
 """
 
 from twinledger.simulation.errors import InvariantBroken

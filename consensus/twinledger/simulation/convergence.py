@@ -1,15 +1,15 @@
 """Convergence in the liveness phase: when it is reached, and what must be true then."""
 
 from twinledger.consensus import Configuration, Role
-from twinledger.simulation.clients import Clients
 from twinledger.simulation.context import Context
 from twinledger.simulation.errors import InvariantBroken
-from twinledger.simulation.history import History
 from twinledger.simulation.knobs import Lies
-from twinledger.simulation.linearizability import first_unexplained
 from twinledger.simulation.machine import Machine
 from twinledger.simulation.process import Process
 from twinledger.simulation.replacement import Replacement
+from twinledger.simulation.workload.clients import Clients
+from twinledger.simulation.workload.history import History
+from twinledger.simulation.workload.linearizability import first_unexplained
 
 TIMEOUT_ELECTIONS = 200
 """Convergence may take this many election timeouts, plus the time to replicate a whole log."""

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 
 from twinledger.consensus import Configuration, NodeId, Verdict
+from twinledger.simulation.checks.observer import Observer
 from twinledger.simulation.context import Context
 from twinledger.simulation.disk import StoreDamagedError
-from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
 from twinledger.simulation.replica import Replica
 

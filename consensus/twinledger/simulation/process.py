@@ -1,5 +1,6 @@
 """One simulated node: its disk, its state and, while it runs, its core."""
 
+import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
@@ -20,7 +21,29 @@ from twinledger.simulation.knobs import TICK_US, Knobs, Lies
 from twinledger.simulation.machine import Machine, NodeSet, Operation, OperationId
 from twinledger.simulation.randomness import source
 from twinledger.simulation.scheduler import Action
-from twinledger.simulation.signing import SimulatedSignatures
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedSignatures:
+    """Signs and verifies for one node. Even a liar signs only as itself."""
+
+    node: NodeId
+
+    def sign(self, statement: bytes) -> bytes:
+        """Returns this node's signature."""
+        return _signature(self.node, statement)
+
+    def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
+        """Returns whether a node signed this."""
+        return signature == _signature(node, statement)
+
+    def owner(self, node: NodeId) -> str:
+        """Returns the node itself: every node has its own owner here."""
+        return node
+
+
+def _signature(node: NodeId, statement: bytes) -> bytes:
+    return hashlib.blake2b(statement, digest_size=8, key=node.encode()[:64]).digest()
 
 
 @dataclass(slots=True)

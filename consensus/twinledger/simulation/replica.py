@@ -11,16 +11,16 @@ from typing import Any
 from twinledger.consensus import Entry, Message, NodeId, Persist, Raft, Ready
 from twinledger.consensus.types import LEADER
 from twinledger.simulation import governance
+from twinledger.simulation.checks.durability_checks import NEED_DURABILITY, DurabilityChecker
+from twinledger.simulation.checks.observer import Observer
 from twinledger.simulation.context import Context
 from twinledger.simulation.disk import DiskFullError
-from twinledger.simulation.durability_checks import NEED_DURABILITY, DurabilityChecker
 from twinledger.simulation.journal import DamagedEntryError
 from twinledger.simulation.machine import Operation
 from twinledger.simulation.network import Network
-from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
-from twinledger.simulation.requests import RequestHandler
 from twinledger.simulation.snapshots import Snapshots
+from twinledger.simulation.workload.requests import RequestHandler
 
 Incarnation = tuple[Process, int]
 SendHooks = Mapping[type[Message], Callable[[Process, Any], None]]

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from struct import Struct
 
 from twinledger.consensus import Index, Raft, Snapshot, SnapshotToInstall, Term
+from twinledger.simulation.checks.observer import Observer
 from twinledger.simulation.context import Context
 from twinledger.simulation.machine import Machine
 from twinledger.simulation.network import Network
-from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
 from twinledger.simulation.randomness import happens
 

@@ -9,28 +9,27 @@ from collections.abc import Callable
 from twinledger.consensus import (
     NodeId,
 )
-from twinledger.simulation.clients import Clients
+from twinledger.simulation.checks.durability_checks import DurabilityChecker
+from twinledger.simulation.checks.membership_checks import MembershipChecker
+from twinledger.simulation.checks.observer import Observer
 from twinledger.simulation.context import create_context
 from twinledger.simulation.convergence import Convergence
-from twinledger.simulation.durability_checks import DurabilityChecker
 from twinledger.simulation.errors import InvariantBroken
+from twinledger.simulation.faults.liar import Liar, LiarChecker
+from twinledger.simulation.faults.nemesis import Nemesis
+from twinledger.simulation.faults.targeted_faults import TargetedFaults
 from twinledger.simulation.governance import judge
-from twinledger.simulation.history import History
 from twinledger.simulation.knobs import TICK_US, Knobs
-from twinledger.simulation.liar import Liar
-from twinledger.simulation.liar_checks import LiarChecker
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import Machine, Operation, OperationId
-from twinledger.simulation.membership_checks import MembershipChecker
-from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.network import Network
-from twinledger.simulation.observer import Observer
 from twinledger.simulation.replacement import Replacement
 from twinledger.simulation.replica import Replica
-from twinledger.simulation.requests import Answer, RequestHandler
 from twinledger.simulation.snapshots import Snapshots
-from twinledger.simulation.targeted_faults import TargetedFaults
 from twinledger.simulation.trace import Listener
+from twinledger.simulation.workload.clients import Clients
+from twinledger.simulation.workload.history import History
+from twinledger.simulation.workload.requests import Answer, RequestHandler
 
 _PROGRESS_EVENTS = 1_000
 _STRIDE = 100

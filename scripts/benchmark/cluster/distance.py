@@ -343,7 +343,7 @@ def _table(result: Result, lengths: tuple[int, ...]) -> str:
 def _resumed_in_time(killed: Figure, round_trip_ms: int) -> int:
     """Returns the number of kills after which writes resumed within the target time."""
     settings, round_trip_s = ConsensusSection(), round_trip_ms / 1000
-    # Distant nodes wait longer for a leader: see `twinledger.consensus.latency.adapt`.
+    # Distant nodes wait longer for a leader: see `twinledger.consensus.transitions.latency.adapt`.
     timeout_s = max(settings.election_ticks * settings.tick_ms / 1000, 1.5 * round_trip_s)
     bound_s = _FAILOVER * round_trip_s + timeout_s
     return sum(seconds <= bound_s for seconds in killed.seconds[round_trip_ms])

@@ -36,8 +36,8 @@ from twinledger.consensus import (
     VoteResponse,
     make_entry,
 )
-from twinledger.consensus.election import is_sticky
-from twinledger.simulation.signing import SimulatedSignatures
+from twinledger.consensus.transitions.election import is_sticky
+from twinledger.simulation.process import SimulatedSignatures
 
 Sent = TypeVar("Sent")
 

@@ -12,9 +12,8 @@ import pytest
 from tests.unit.consensus.vectors import CHANGE_FILES, Case, read_cases
 from twinledger.consensus import Configuration, ConfigurationError, Index, NodeId
 from twinledger.consensus.changes import enter_joint, leave_joint, simple
-from twinledger.consensus.inflight import Inflight
-from twinledger.consensus.membership import tracked
-from twinledger.consensus.progress import CatchUp, Progress
+from twinledger.consensus.progress import CatchUp, Inflight, Progress
+from twinledger.consensus.transitions.membership import tracked
 
 COUNTS = {
     "joint_autoleave": 4,

@@ -1,5 +1,5 @@
 from twinledger.consensus import Index
-from twinledger.consensus.inflight import Inflight
+from twinledger.consensus.progress import Inflight
 
 
 def test_the_window_is_full_after_so_many_messages() -> None:

@@ -1,8 +1,7 @@
 import pytest
 
 from twinledger.consensus import Configuration, Index, NodeId, Snapshot, Term
-from twinledger.consensus.inflight import Inflight
-from twinledger.consensus.progress import CatchUp, Progress, ProgressState
+from twinledger.consensus.progress import CatchUp, Inflight, Progress, ProgressState
 
 
 @pytest.fixture

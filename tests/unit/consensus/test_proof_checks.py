@@ -37,12 +37,11 @@ from twinledger.consensus import (
     TimeoutNow,
     VoteRequest,
     VoteResponse,
-    election,
-    proof_checks,
     statement,
 )
-from twinledger.consensus.election import is_sticky
-from twinledger.simulation.signing import SimulatedSignatures
+from twinledger.consensus.transitions import election, proof_checks
+from twinledger.consensus.transitions.election import is_sticky
+from twinledger.simulation.process import SimulatedSignatures
 
 A, B, C, D, E = map(NodeId, "abcde")
 HIGH = Term(9)

@@ -30,7 +30,7 @@ def imports(path: Path) -> set[str]:
 
 
 def test_only_the_pure_parts_of_the_standard_library_are_imported() -> None:
-    files = sorted(Path(consensus.__path__[0]).glob("*.py"))
+    files = sorted(Path(consensus.__path__[0]).rglob("*.py"))
     assert len(files) > 20
     outside = {
         (path.name, name)
@@ -43,6 +43,6 @@ def test_only_the_pure_parts_of_the_standard_library_are_imported() -> None:
 
 def test_no_statement_is_an_assert() -> None:
     """Python drops them under -O; invariants stay."""
-    for path in sorted(Path(consensus.__path__[0]).glob("*.py")):
+    for path in sorted(Path(consensus.__path__[0]).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
         assert not any(isinstance(node, ast.Assert) for node in ast.walk(tree)), path.name

@@ -3,7 +3,7 @@
 from typing import get_args
 
 from twinledger.consensus import Message
-from twinledger.consensus.stepping import HANDLERS
+from twinledger.consensus.transitions.stepping import HANDLERS
 
 
 def test_every_message_has_a_handler() -> None:

@@ -33,7 +33,7 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.turns import Account
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.transport import Transport
-from twinledger.simulation.signing import SimulatedSignatures
+from twinledger.simulation.process import SimulatedSignatures
 from twinledger.v1.peer_service_pb2 import ClockSignal
 
 ME, BEFORE = NodeId("me"), NodeId("before")

@@ -32,7 +32,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.node.clock import machine_us
 from twinledger.node.ordering.replica import Replica, Withheld
 from twinledger.node.peers.transport import Transport
-from twinledger.simulation.signing import SimulatedSignatures
+from twinledger.simulation.process import SimulatedSignatures
 
 LIMITS = Limits(max_clock_lead_us=10_000_000)
 ME, LEADER = NodeId("me"), NodeId("leader")

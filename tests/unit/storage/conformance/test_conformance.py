@@ -23,7 +23,7 @@ from twinledger.consensus import (
     VoteRequest,
     VoteResponse,
 )
-from twinledger.simulation.signing import SimulatedSignatures
+from twinledger.simulation.process import SimulatedSignatures
 
 ME, RIVAL, OTHER = NodeId("me"), NodeId("rival"), NodeId("other")
 SHORTER = "shorter than what it acknowledged|lost what it acknowledged"

@@ -10,8 +10,8 @@ from typing import Any
 
 from twinledger.consensus import Append, AppendAccepted, Message, VoteRequest, VoteResponse
 from twinledger.simulation.context import Context
+from twinledger.simulation.faults.nemesis import Nemesis
 from twinledger.simulation.lifecycle import Lifecycle
-from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.process import Process
 
 

@@ -5,11 +5,11 @@ reused, so an old acknowledgement cannot confirm a new read (etcd #20418). Nothi
 before the leader has committed in its own term, because until then its commit index may be stale.
 """
 
-from twinledger.consensus import heartbeats, latency, quorum
-from twinledger.consensus.core import Core, PendingRead, ReadRound
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus import quorum
+from twinledger.consensus.core import Core, PendingRead, ReadRound, Reason
 from twinledger.consensus.errors import NotLeader, ReadsFull
 from twinledger.consensus.messages import ReadRequest, ReadResponse
+from twinledger.consensus.transitions import heartbeats, latency
 from twinledger.consensus.types import LEADER, Index, ReadState
 
 

@@ -19,11 +19,11 @@ from collections.abc import Mapping
 
 from twinledger.consensus import Entry, NodeId, Persist, Raft, Snapshot, entry_hash
 from twinledger.consensus.types import LEADER
+from twinledger.simulation.checks.membership_checks import MembershipChecker
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.journal import GENESIS_HASH
 from twinledger.simulation.knobs import Lies
 from twinledger.simulation.machine import Machine, Outcome
-from twinledger.simulation.membership_checks import MembershipChecker
 from twinledger.simulation.process import Process
 
 

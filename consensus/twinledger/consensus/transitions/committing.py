@@ -1,7 +1,8 @@
 """The commit index: the one rule by which a leader raises it, and the effects of raising it."""
 
-from twinledger.consensus import appending, membership, quorum
+from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
+from twinledger.consensus.transitions import appending, membership
 from twinledger.consensus.types import LEADER, Index
 
 

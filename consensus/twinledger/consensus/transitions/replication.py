@@ -4,9 +4,7 @@ Appends are built when the driver asks for work, not when an entry is proposed. 
 by then travel in one message, and no timer decides the size of a batch.
 """
 
-from twinledger.consensus import committing, latency, membership, transfer
-from twinledger.consensus.core import Core
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus.core import Core, Reason
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -15,6 +13,7 @@ from twinledger.consensus.messages import (
     SnapshotOffer,
 )
 from twinledger.consensus.progress import PROBE, REPLICATE, SNAPSHOT, Progress
+from twinledger.consensus.transitions import committing, latency, membership, transfer
 from twinledger.consensus.types import Entry, Index, NodeId
 
 

@@ -3,13 +3,12 @@
 The driver is responsible for a snapshot's content, transport and verification.
 """
 
-from twinledger.consensus import following
-from twinledger.consensus.core import Core
-from twinledger.consensus.dropped import Reason
-from twinledger.consensus.invariant import invariant
+from twinledger.consensus.core import Core, Reason
+from twinledger.consensus.errors import invariant
 from twinledger.consensus.messages import Snapshot, SnapshotOffer, SnapshotStatus
-from twinledger.consensus.progress import SNAPSHOT, Progress
+from twinledger.consensus.progress import Progress
 from twinledger.consensus.ready import SnapshotToInstall
+from twinledger.consensus.transitions import following
 
 
 def on_offer(core: Core, message: SnapshotOffer) -> None:
@@ -54,11 +53,5 @@ def on_status(core: Core, progress: Progress, message: SnapshotStatus) -> None:
     if progress.snapshot is None or progress.snapshot.index != message.index:
         core.drop(Reason.NOT_ASKED)
         return
-    give_up(progress)
-
-
-def give_up(progress: Progress) -> None:
-    """Returns to probing, paused until the follower responds."""
-    if progress.state is SNAPSHOT:
-        progress.become_probe()
-        progress.paused = True
+    progress.become_probe()
+    progress.paused = True

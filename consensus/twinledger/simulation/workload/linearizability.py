@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from typing import Final
 
-from twinledger.simulation.history import Call
 from twinledger.simulation.machine import Action
+from twinledger.simulation.workload.history import Call
 
 _HEAD: Final = 0
 """The position before the first call. Calls have positions 1 .. n, and n + 1 is the end."""

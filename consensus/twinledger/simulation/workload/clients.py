@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 from twinledger.consensus import NodeId
 from twinledger.simulation.context import Context
-from twinledger.simulation.history import History
 from twinledger.simulation.machine import Action, Operation, OperationId, operation_id
-from twinledger.simulation.requests import Answer
+from twinledger.simulation.workload.history import History
+from twinledger.simulation.workload.requests import Answer
 
 Request = Callable[[NodeId, Operation, int], None]
 _LOSS = 0.02

@@ -13,7 +13,7 @@ The rules:
 
 from collections.abc import Callable, Mapping
 
-from twinledger.consensus import appending, changes, heartbeats, proof_checks, roles, transfer
+from twinledger.consensus import changes
 from twinledger.consensus.configuration import Configuration, Nodes
 from twinledger.consensus.core import Core
 from twinledger.consensus.errors import (
@@ -26,8 +26,8 @@ from twinledger.consensus.errors import (
     VerdictRefused,
     WarrantNotCommitted,
 )
-from twinledger.consensus.inflight import Inflight
-from twinledger.consensus.progress import CatchUp, Progress
+from twinledger.consensus.progress import CatchUp, Inflight, Progress
+from twinledger.consensus.transitions import appending, heartbeats, proof_checks, roles, transfer
 from twinledger.consensus.types import (
     CONFIGURATION,
     LEADER,

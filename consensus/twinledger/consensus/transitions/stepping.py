@@ -3,18 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from twinledger.consensus import (
-    election,
-    following,
-    proof_checks,
-    reads,
-    replication,
-    roles,
-    snapshots,
-    validation,
-)
-from twinledger.consensus.core import Core
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus.core import Core, Reason
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -35,6 +24,16 @@ from twinledger.consensus.messages import (
 )
 from twinledger.consensus.progress import Progress
 from twinledger.consensus.quorum_proof import QuorumProof
+from twinledger.consensus.transitions import (
+    election,
+    following,
+    proof_checks,
+    reads,
+    replication,
+    roles,
+    snapshots,
+    validation,
+)
 from twinledger.consensus.types import LEADER, Term
 
 

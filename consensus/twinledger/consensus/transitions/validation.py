@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from twinledger.consensus.configuration import Configuration, check
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus.core import Reason
 from twinledger.consensus.errors import BadConfiguration
 from twinledger.consensus.messages import (
     Append,

@@ -3,9 +3,7 @@
 from itertools import pairwise
 from typing import Final
 
-from twinledger.consensus import committing, membership, proof_checks, roles
-from twinledger.consensus.core import Core
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus.core import Core, Reason
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -14,6 +12,7 @@ from twinledger.consensus.messages import (
     HeartbeatResponse,
 )
 from twinledger.consensus.quorum_proof import QuorumProof
+from twinledger.consensus.transitions import committing, membership, proof_checks, roles
 from twinledger.consensus.types import CONFIGURATION, Entry, Index, NodeId, Term, Verdict
 
 _SLACK_BYTES: Final = 64 << 10

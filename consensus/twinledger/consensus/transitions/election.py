@@ -5,17 +5,8 @@ off step down. Both are needed (a partial partition took etcd clusters down for 
 Pre-votes and votes are signed so that a candidate can present them; `quorum_proof` explains why.
 """
 
-from twinledger.consensus import (
-    appending,
-    heartbeats,
-    membership,
-    proof_checks,
-    quorum,
-    roles,
-    transfer,
-)
-from twinledger.consensus.core import Core
-from twinledger.consensus.dropped import Reason
+from twinledger.consensus import quorum
+from twinledger.consensus.core import Core, Reason
 from twinledger.consensus.messages import (
     PreVoteRequest,
     PreVoteResponse,
@@ -25,6 +16,14 @@ from twinledger.consensus.messages import (
 )
 from twinledger.consensus.quorum import LOST, WON
 from twinledger.consensus.quorum_proof import QuorumProof, Statement, statement
+from twinledger.consensus.transitions import (
+    appending,
+    heartbeats,
+    membership,
+    proof_checks,
+    roles,
+    transfer,
+)
 from twinledger.consensus.types import BLOCK, CANDIDATE, LEADER, PRE_CANDIDATE, NodeId, Term
 
 _RENEWED_AFTER = 100

@@ -9,10 +9,10 @@ Term and vote change together with the role, so that no caller can forget one of
 from dataclasses import replace
 from typing import Final
 
-from twinledger.consensus import latency
 from twinledger.consensus.core import Candidacy, Core, Reads
-from twinledger.consensus.invariant import invariant
+from twinledger.consensus.errors import invariant
 from twinledger.consensus.quorum_proof import QuorumProof
+from twinledger.consensus.transitions import latency
 from twinledger.consensus.types import (
     CANDIDATE,
     FOLLOWER,

@@ -1,10 +1,10 @@
 """Leadership transfer (dissertation, 3.10): stop proposals, catch up, send TimeoutNow."""
 
-from twinledger.consensus import latency
 from twinledger.consensus.core import Core
 from twinledger.consensus.errors import NotLeader, TransferRefused
 from twinledger.consensus.messages import TimeoutNow
 from twinledger.consensus.quorum_proof import Statement, statement
+from twinledger.consensus.transitions import latency
 from twinledger.consensus.types import LEADER, NodeId, Term
 
 

@@ -1,8 +1,9 @@
 """Heartbeats: they keep followers from campaigning, and their rounds confirm leadership."""
 
-from twinledger.consensus import latency, quorum, roles
+from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
 from twinledger.consensus.messages import Heartbeat
+from twinledger.consensus.transitions import latency, roles
 from twinledger.consensus.types import NodeId
 
 

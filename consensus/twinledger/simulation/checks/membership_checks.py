@@ -12,7 +12,7 @@ one is caught.
 from twinledger.consensus import Configuration, Entry, NodeId, Persist, Raft
 from twinledger.consensus.configuration import MAX_REMOVED
 from twinledger.consensus.types import CONFIGURATION
-from twinledger.simulation.durability_checks import DurabilityChecker
+from twinledger.simulation.checks.durability_checks import DurabilityChecker
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.process import Process
 

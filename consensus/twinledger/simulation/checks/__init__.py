@@ -1,0 +1,1 @@
+"""The invariants of a world: ``observer``, then ``membership_checks`` and ``durability_checks``."""

@@ -1,0 +1,1 @@
+"""The clients of a world: ``requests``, ``clients``, ``history`` and ``linearizability``."""
