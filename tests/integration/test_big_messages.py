@@ -26,7 +26,7 @@ MEMORY_BYTES: Final = 400 << 20
 
 EMPTY_PART: Final = b"\x0a\x00"
 MESSAGES: Final = {
-    "/twinledger.v1.LedgerService/SubmitBatch": [
+    "/twinledger.v1.LedgerService/SubmitStream": [
         EMPTY_PART * (16 << 20),
         EMPTY_PART * (TRANSACTIONS // 2),
     ],

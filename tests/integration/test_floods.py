@@ -117,12 +117,13 @@ def test_a_client_that_sends_and_reads_much_stays_connected(
 ) -> None:
     assert node.outcome(node.transaction(create("pump"))) == "COMMITTED"
     large = [node.transaction(update("pump", set_("t", "x" * 200_000))) for _ in range(5)]
-    garbage = pb.SubmitBatchRequest(transactions=[bytes(TRANSACTIONS - 1_000)])
+    valid = pb.SubmitStreamRequest(transactions=large)
+    garbage = pb.SubmitStreamRequest(transactions=[bytes(TRANSACTIONS - 1_000)])
     small = pb.SubmitRequest(transaction=b"?")
     with caplog.at_level(logging.WARNING):
         for _ in range(20):
-            node.ledger.SubmitBatch(garbage, timeout=60)
-            node.ledger.SubmitBatch(pb.SubmitBatchRequest(transactions=large), timeout=60)
+            assert list(node.ledger.SubmitStream(iter([garbage]), timeout=60))
+            assert list(node.ledger.SubmitStream(iter([valid]), timeout=60))
             for _ in range(50):
                 with pytest.raises(grpc.RpcError):
                     node.ledger.Submit(small, timeout=60)

@@ -36,11 +36,11 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client import proofs as ask
+from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.bundle import decode_claim, encode_claim
 from twinledger.queries.trace import Direction
 from twinledger.twins.rules.records import ACCEPTANCES, RULES
 from twinledger.twins.state_keys import TWINS
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import ledger_service_pb2
 
 METHODS = methods_of(CLIENT_FILES)
@@ -156,7 +156,6 @@ PROVEN: dict[str, Read] = {
 """For each call, the SDK read that returns its answer and verifies it."""
 
 UNPROVEN: dict[str, str] = {
-    "LedgerService.SubmitBatch": "the SDK does not use it: it sends over SubmitStream",
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "ContentService.StageContent": "what the author's own node stored; statements confirm it later",

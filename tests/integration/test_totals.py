@@ -44,9 +44,8 @@ from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import IdentityName
-from twinledger.twins.totals import HOUR_US
 
 READINGS = ROOT.parent / "shared" / "data" / "telemetry" / "machine_temperature.csv"
 REPEATED_HOUR = "2014-01-07T02:00Z"

@@ -35,10 +35,9 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.migrating import Migration
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.node.calls import readers
 from twinledger.node.services import simulating
-from twinledger.twins.totals import HOUR_US
 
 OPERATOR = "utility/operator"
 LIMITS = Limits(max_operations=2000, max_relationships=3)

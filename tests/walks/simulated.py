@@ -50,7 +50,7 @@ from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance import key_rotation
-from twinledger.node.calls.rates import Rates
+from twinledger.node.calls.authentication import Rates
 from twinledger.node.calls.shares import Shares
 from twinledger.node.clock import WRONG_US
 from twinledger.node.configuration import load

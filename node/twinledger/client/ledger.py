@@ -16,13 +16,12 @@ from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.predictions import Predictions
-from twinledger.client.proofs import Proof, Question, TrustedHead, verified
+from twinledger.client.proofs import Proof, Question, TrustedHead, prove_trace, verified
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.reading.whole_traces import prove_trace
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
@@ -30,8 +29,7 @@ from twinledger.client.records.receipts import Cursor, TransactionReceipt, Trans
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.rules import RuleRegistry
-from twinledger.client.sending.feeding import results_of
-from twinledger.client.sending.pipeline import Pipeline, Source
+from twinledger.client.sending.pipeline import Pipeline, Source, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput

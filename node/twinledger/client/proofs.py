@@ -1,14 +1,15 @@
 """Questions for `Ledger.prove`, and the verified proofs that answer them.
 
-proof = await ledger.prove(proofs.twin("pump-7"))
+proof = await ledger.prove(twin("pump-7"))
 proof.save("pump-7.proof")
 """
 
+import asyncio
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from twinledger.arguments.checking import checked, checked_methods
 from twinledger.arguments.forms import Count, Time
@@ -20,11 +21,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import PropertyClaim
+from twinledger.proofs.traces import TWINS_MAX, check_trace, encode_trace, targets
 from twinledger.proofs.verify import check_claim, trusted_head, verify
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.models import model_key
@@ -367,3 +369,34 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("block_transactions", "indexes"): _anything,
 }
 """For each kind and field of a question, the check that a claim matches the field's value."""
+
+
+_CALLS_AT_ONCE: Final = 4
+
+
+async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[Proof]]) -> Proof:
+    """Returns the proof of a trace, for which `prove` is asked for one whole twin after another.
+
+    Raises:
+        LedgerError: as `prove`; PROOF_TOO_LARGE.
+    """
+    start_id = question.fields["twin_id"]
+    start = await prove(twin(start_id, at=question.fields["height"]))
+    height = start.proven.claim.header.height
+    proven, size = [start], len(start.raw)
+    queue = sorted(set(targets(start.proven)) - {start_id})
+    known = {start_id, *queue}
+    while queue and len(known) <= TWINS_MAX and size <= MAX_BYTES:
+        batch, queue = queue[:_CALLS_AT_ONCE], queue[_CALLS_AT_ONCE:]
+        calls = (prove(twin(each, at=height)) for each in batch)
+        for proof in await asyncio.gather(*calls, return_exceptions=True):
+            if isinstance(proof, BaseException):
+                raise proof
+            proven.append(proof)
+            size += len(proof.raw)
+            queue += (new := sorted(set(targets(proof.proven)) - known))
+            known.update(new)
+    if queue or len(raw := encode_trace([each.raw for each in proven])) > MAX_BYTES:
+        detail = f"a trace has at most {TWINS_MAX} twins and {MAX_BYTES} bytes"
+        raise LedgerError(Code.PROOF_TOO_LARGE, detail)
+    return Proof(raw, check_trace([each.proven for each in proven]))

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.client.wire import microseconds
+from twinledger.ledger.limits import UNITS_US
 
-SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
 _MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
 
@@ -32,8 +32,8 @@ def relative_time(text: str) -> int | None:
     relative = _RELATIVE_TIME.fullmatch(text)
     if relative is None:
         return None
-    seconds = int(relative["count"] or 0) * SECONDS_OF_UNIT.get(relative["unit"], 0)
-    return microseconds(datetime.now(UTC)) + seconds * 1_000_000
+    offset_us = int(relative["count"] or 0) * UNITS_US.get(relative["unit"], 0)
+    return microseconds(datetime.now(UTC)) + offset_us
 
 
 def block_time(text: str, time_us: int) -> int:

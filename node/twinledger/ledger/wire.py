@@ -6,7 +6,7 @@ is valid only if serializing it gives exactly its bytes: ``docs/formats``, "Mess
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError, EncodeError, Message
 
@@ -41,3 +41,8 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
     if len(written) != size:
         raise LedgerError(Code.UNKNOWN_FIELD, f"in {kind.DESCRIPTOR.name}")
     raise LedgerError(Code.MALFORMED, f"a {kind.DESCRIPTOR.name} is not canonically encoded")
+
+
+def optional(message: Any, field: str) -> Any:
+    """Returns an optional field of a message, or None if it is absent."""
+    return getattr(message, field) if message.HasField(field) else None

@@ -27,12 +27,10 @@ from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.restoring import note_changes, opening_height, restore_keeper
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.transfers import Transfers
-from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
-from twinledger.node.monitoring.disk_watch import DiskWatch
 from twinledger.node.monitoring.duties import Duties
-from twinledger.node.monitoring.leader_watch import LeaderWatch
-from twinledger.node.monitoring.monitors import Monitors
+from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
+from twinledger.node.monitoring.monitors import DiskWatch, Monitors
 from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
@@ -247,7 +245,6 @@ class Parts:
             replica=self.replica,
             limits=self._resources.limits,
             feed=self.feed,
-            max_blocks_in_flight=self._resources.configuration.consensus.max_blocks_in_flight,
             recheck_refused=self._leader_refused,
         )
 

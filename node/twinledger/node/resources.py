@@ -22,6 +22,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView
+from twinledger.ledger.wire import optional
 from twinledger.node.calls.readers import check_read
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import HeldTransports
@@ -150,7 +151,7 @@ class Resources:
         Raises:
             LedgerError: PEER_REGRESSED.
         """
-        signed_size = hello.signed_size if hello.HasField("signed_size") else None
+        signed_size = optional(hello, "signed_size")
         progress = PeerProgress(hello.boot, hello.height, signed_size, hello.signed_root.hex())
         self.memory.check(node_id, progress)
 

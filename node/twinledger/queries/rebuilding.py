@@ -1,7 +1,7 @@
 """Rebuilds one twin from its updates, for a reader who has the history but not the state.
 
 Each update goes through the `apply` that the ledger executed, on a state that holds only this twin,
-so no effect is defined twice. `Context.replayed` leaves out the checks that need the rest of the
+so no effect is defined twice. `Context.rebuilding` leaves out the checks that need the rest of the
 ledger. An operation that reads the rest anyway is refused, so the result is never silently wrong.
 """
 
@@ -198,7 +198,7 @@ def _context(update: Update) -> Context:
         transaction_index=origin.index,
         operation_index=update.operation_index,
         budget=transaction_budget(WIDEST_LIMITS),
-        replayed=True,
+        rebuilding=True,
         effect_id=update.effect_id,
     )
 

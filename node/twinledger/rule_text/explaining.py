@@ -3,8 +3,9 @@
 from collections.abc import Iterable, Iterator
 
 from twinledger.ledger.errors import invariant
+from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.untrusted import legible_quote
-from twinledger.twins.rules.printing import UNITS_US, print_expression, print_path
+from twinledger.twins.rules.printing import print_expression, print_path
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition
 
 _UNIT_NAMES = ("day", "hour", "minute", "second", "millisecond", "microsecond")

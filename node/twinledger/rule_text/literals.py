@@ -5,8 +5,8 @@ import re
 from typing import Final
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.limits import UNITS_US
 from twinledger.rule_text.problems import TextError, cite, left_out
-from twinledger.twins.rules.printing import UNITS_US
 
 _INTEGER: Final = re.compile(r"(?:0[xX]([0-9A-Fa-f]+)|([0-9]+))([uU]?)")
 _DOUBLE: Final = re.compile(r"[0-9.]+(?:[eE][+-]?[0-9]+)?")

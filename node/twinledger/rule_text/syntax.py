@@ -7,8 +7,8 @@ from collections.abc import Set as AbstractSet
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
+from twinledger.ledger.limits import UNITS_US
 from twinledger.rule_text.problems import TextError, cite, left_out
-from twinledger.twins.rules.printing import UNITS_US
 
 if TYPE_CHECKING:
     from lark import Lark

@@ -25,7 +25,7 @@ _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
 
 @dataclass(frozen=True, slots=True)
-class Effect:
+class RuleEffect:
     """One operation of a rule. Make it with `of` or `decode`.
 
     Attributes:
@@ -45,13 +45,13 @@ class Effect:
     @classmethod
     def of(
         cls, cause_id: bytes, index: int, rule: str, salt: bytes, operation: operation_pb2.Operation
-    ) -> Effect:
+    ) -> RuleEffect:
         """Returns the effect that performs an operation."""
         raw = encode([cause_id, index, rule, salt, _to_canonical(operation)])
         return cls(cause_id, index, rule, salt, raw)
 
     @classmethod
-    def decode(cls, raw: bytes) -> Effect:
+    def decode(cls, raw: bytes) -> RuleEffect:
         """Reads a canonical effect, or raises MALFORMED."""
         match decode(raw):
             case [bytes(cause_id), int(index), str(rule), bytes(salt), dict(content)] if (
@@ -118,7 +118,7 @@ class Applied(NamedTuple):
     event: Event
     operation: operation_pb2.Operation
     authors: Sequence[str]
-    effect: Effect | None
+    effect: RuleEffect | None
 
 
 def applied_operations(
@@ -144,5 +144,5 @@ def applied_operations(
         if index < len(signed):
             yield Applied(index, event, signed[index], authors, None)
         elif event.effect in effects:
-            effect = Effect.decode(effects[event.effect])
+            effect = RuleEffect.decode(effects[event.effect])
             yield Applied(index, event, effect.operation(), (effect.rule,), effect)

@@ -12,10 +12,9 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.limits import HOUR_US, PATH_DEPTH_MAX
 from twinledger.twins.totals import (
     CALENDAR_END_US,
-    HOUR_US,
     Period,
     PeriodRecord,
     TotalsKey,

@@ -341,7 +341,7 @@ TABLE = KindTable(
         part=contents.part_of_version,
     ),
     _state_leaf(rules.RULES, Readers.EVERYONE, rules.RuleHead.decode),
-    _state_leaf(rules.VERSIONS, Readers.EVERYONE, rules.RuleVersion.decode),
+    _state_leaf(rules.VERSIONS, Readers.EVERYONE, rules.VersionRecord.decode),
     _state_leaf(rules.ACCEPTANCES, Readers.EVERYONE, rules.Acceptance.decode),
     StateLeafKind(
         prefix=rules.BINDINGS,

@@ -22,13 +22,12 @@ from typing import Any, Final, NamedTuple
 from twinledger.ledger import domains, names
 from twinledger.ledger.canonical import EPOCH, CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
+from twinledger.ledger.limits import DAY_US, HOUR_US, PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.untrusted import excerpt
 
 TOTALS: Final = b"totals/"
-HOUR_US: Final = 3_600_000_000
 CALENDAR_END_US: Final = 253_402_300_800_000_000
 """The end of the year 9999. Periods lie between 1970 and this time."""
 

@@ -228,50 +228,6 @@ class SubmitResponse(google.protobuf.message.Message):
 global___SubmitResponse = SubmitResponse
 
 @typing.final
-class SubmitBatchRequest(google.protobuf.message.Message):
-    """Submits several transactions."""
-
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
-
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    WAIT_FOR_FIELD_NUMBER: builtins.int
-    wait_for: global___WaitFor.ValueType
-    """How long to wait; the call's deadline bounds it."""
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """Serialized SignedTransactions, at most 1,000 and 1 MiB together."""
-
-    def __init__(
-        self,
-        *,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
-        wait_for: global___WaitFor.ValueType = ...,
-    ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transactions", b"transactions", "wait_for", b"wait_for"]) -> None: ...
-
-global___SubmitBatchRequest = SubmitBatchRequest
-
-@typing.final
-class SubmitBatchResponse(google.protobuf.message.Message):
-    """The outcomes, in the order of the transactions."""
-
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
-
-    RESULTS_FIELD_NUMBER: builtins.int
-    @property
-    def results(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SubmitResult]:
-        """One for each transaction."""
-
-    def __init__(
-        self,
-        *,
-        results: collections.abc.Iterable[global___SubmitResult] | None = ...,
-    ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["results", b"results"]) -> None: ...
-
-global___SubmitBatchResponse = SubmitBatchResponse
-
-@typing.final
 class SubmitStreamRequest(google.protobuf.message.Message):
     """Some more transactions of a stream."""
 

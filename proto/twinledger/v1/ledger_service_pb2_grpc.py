@@ -40,11 +40,6 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitResponse.FromString,
                 _registered_method=True)
-        self.SubmitBatch = channel.unary_unary(
-                '/twinledger.v1.LedgerService/SubmitBatch',
-                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchRequest.SerializeToString,
-                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchResponse.FromString,
-                _registered_method=True)
         self.SubmitStream = channel.stream_stream(
                 '/twinledger.v1.LedgerService/SubmitStream',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamRequest.SerializeToString,
@@ -104,13 +99,6 @@ class LedgerServiceServicer(object):
     def Submit(self, request, context):
         """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
         rejection inside a block is a status. Submitting again is always safe.
-        """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def SubmitBatch(self, request, context):
-        """Submits many transactions in one message; each succeeds or fails on its own.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -199,11 +187,6 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitResponse.SerializeToString,
             ),
-            'SubmitBatch': grpc.unary_unary_rpc_method_handler(
-                    servicer.SubmitBatch,
-                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchRequest.FromString,
-                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchResponse.SerializeToString,
-            ),
             'SubmitStream': grpc.stream_stream_rpc_method_handler(
                     servicer.SubmitStream,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamRequest.FromString,
@@ -283,33 +266,6 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/Submit',
             twinledger_dot_v1_dot_ledger__service__pb2.SubmitRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.SubmitResponse.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def SubmitBatch(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/twinledger.v1.LedgerService/SubmitBatch',
-            twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchRequest.SerializeToString,
-            twinledger_dot_v1_dot_ledger__service__pb2.SubmitBatchResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -29,12 +29,6 @@ class LedgerServiceStub:
     rejection inside a block is a status. Submitting again is always safe.
     """
 
-    SubmitBatch: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitBatchRequest,
-        twinledger.v1.ledger_service_pb2.SubmitBatchResponse,
-    ]
-    """Submits many transactions in one message; each succeeds or fails on its own."""
-
     SubmitStream: grpc.StreamStreamMultiCallable[
         twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
         twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
@@ -114,12 +108,6 @@ class LedgerServiceAsyncStub:
     """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
     rejection inside a block is a status. Submitting again is always safe.
     """
-
-    SubmitBatch: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitBatchRequest,
-        twinledger.v1.ledger_service_pb2.SubmitBatchResponse,
-    ]
-    """Submits many transactions in one message; each succeeds or fails on its own."""
 
     SubmitStream: grpc.aio.StreamStreamMultiCallable[
         twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
@@ -202,14 +190,6 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
         rejection inside a block is a status. Submitting again is always safe.
         """
-
-    @abc.abstractmethod
-    def SubmitBatch(
-        self,
-        request: twinledger.v1.ledger_service_pb2.SubmitBatchRequest,
-        context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.SubmitBatchResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.SubmitBatchResponse]]:
-        """Submits many transactions in one message; each succeeds or fails on its own."""
 
     @abc.abstractmethod
     def SubmitStream(

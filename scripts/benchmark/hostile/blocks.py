@@ -41,7 +41,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
@@ -55,7 +55,6 @@ from twinledger.twins.commands import load_list
 from twinledger.twins.operations.commands import KEPT_MAX
 from twinledger.twins.operations.rules import ACCEPTED_MAX
 from twinledger.twins.policy import Policy, policy_key
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.rule_pb2 import (

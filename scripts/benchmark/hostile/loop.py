@@ -254,11 +254,9 @@ async def _calls(
         yield "Prove a passport", lambda: writes.Prove(passport)
         yield "Submit 256 KiB with a wrong signature", _refused(writes, _badly_signed(ledger))
         small = [_update(ledger, number) for number in range(_AT_ONCE)]
-        batch = ledger_pb.SubmitBatchRequest(transactions=small)
-        yield "SubmitBatch of 1,000", lambda: writes.SubmitBatch(batch)
-        yield "SubmitBatch of 1,000, again", lambda: writes.SubmitBatch(batch)
-        one = ledger_pb.SubmitBatchRequest(transactions=small[-1:])
-        height = (await writes.SubmitBatch(one)).results[0].status.receipt.height
+        yield "SubmitStream of 1,000", lambda: _streamed(writes, small)
+        yield "SubmitStream of 1,000, again", lambda: _streamed(writes, small)
+        height = (await _streamed(writes, small[-1:]))[0].status.receipt.height
         block = ledger_pb.GetBlockRequest(height=height)
         yield "GetBlock of a full block", lambda: writes.GetBlock(block)
         yield f"{_WATCHERS} watches from block 0", lambda: _watch(twins, height)
@@ -275,6 +273,12 @@ def _badly_signed(ledger: Ledger) -> bytes:
     changes = [set_property(f"p{number}", number % 100) for number in range(13_000)]
     raw = ledger.sign(update_twin("big", changes)).raw
     return raw[:-1] + bytes([raw[-1] ^ 1])
+
+
+async def _streamed(writes: Any, raws: list[bytes]) -> list[ledger_pb.SubmitResult]:
+    """Submits transactions in one message of a stream, and returns their results."""
+    call = writes.SubmitStream(iter([ledger_pb.SubmitStreamRequest(transactions=raws)]))
+    return [result async for response in call for result in response.results]
 
 
 def _refused(writes: Any, raw: bytes) -> Call:

@@ -13,7 +13,7 @@ from sqlalchemy import Connection, Table, update
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
-from twinledger.ledger.limits import DAY_US, WIDEST_LIMITS
+from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database import bulk, schema, values
@@ -25,7 +25,6 @@ from twinledger.mirror.reading.filters import parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
-from twinledger.twins.totals import HOUR_US
 
 from .parts import Figure, Setting
 

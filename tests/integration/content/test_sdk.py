@@ -30,7 +30,7 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
-from twinledger.client.content.resuming import Seed
+from twinledger.client.content.staging import Seed
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.v1.content_service_pb2 import GetContentStatusRequest, ReadContentRequest
 

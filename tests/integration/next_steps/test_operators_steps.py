@@ -15,7 +15,7 @@ from twinledger.client import NodeStatus, OperatedNode
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.node_status import ask_status
-from twinledger.node.monitoring.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.leader_watch import ClockAlarm
 
 Start = Callable[[int], Path]
 UP = "the node is up"

@@ -12,7 +12,7 @@ from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
 from tests.integration.devnets import new_devnet
 from twinledger.client import Identity, Ledger, Role, Samples, connect
 from twinledger.devnet.control import Devnet
-from twinledger.twins.totals import HOUR_US
+from twinledger.ledger.limits import HOUR_US
 
 EIGHT_US = 1_700_035_200_000_000
 

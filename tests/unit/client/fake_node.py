@@ -313,9 +313,6 @@ class FakeNode(
             )
         return pb.SubmitResult(sequence=sequence, status=known)
 
-    def SubmitBatch(self, request: Any, context: Any) -> Any:
-        raise NotImplementedError  # the SDK uses the stream
-
     def Simulate(self, request: Any, context: Any) -> Any:
         raise NotImplementedError  # it needs real execution
 

@@ -76,7 +76,6 @@ class Led:
             replica=self.replica,
             limits=Limits,
             feed=self.feed,
-            max_blocks_in_flight=4,
             recheck_refused=settle_nothing,
         )
 

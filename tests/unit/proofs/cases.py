@@ -9,6 +9,7 @@ from tests.unit.proofs.world import World
 from tests.unit.twins.models.build import model, prop, telemetry
 from twinledger.client.operations import register_model
 from twinledger.execution.transaction import parse
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
@@ -22,7 +23,6 @@ from twinledger.proofs.building.reads import (
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
-from twinledger.twins.totals import HOUR_US
 
 PUMP, TANK = TwinId("pump-7"), TwinId("tank-1")
 MODEL = model("dtmi:utility:Pump;1", prop("flow", "double"), telemetry("heat", "double"))

@@ -11,14 +11,13 @@ from tests.unit.ledger.wire import batch, create, record
 from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
 from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.reads import state_claim
 from twinledger.proofs.checking.totals import check_samples
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.verify import verify
 from twinledger.twins.range_totals import Totals, combined, covering_keys
-from twinledger.twins.totals import HOUR_US
 
 HOURS = 24 * 100
 SAMPLES = [(random.Random(n).randrange(HOURS * HOUR_US), n - 30) for n in range(100)]

@@ -14,7 +14,6 @@ from tests.unit.proofs.test_corruption import REFERENCE
 from twinledger.cli.verify import verify as verify_command
 from twinledger.client import operations as op
 from twinledger.client import proofs
-from twinledger.client.reading import whole_traces
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code
 from twinledger.proofs.traces import (
@@ -55,7 +54,7 @@ def trace(ledger: Ledger, at: int | None = None) -> proofs.Proof:
     async def prove(question: proofs.Question) -> proofs.Proof:
         return answer(ledger, question)
 
-    return asyncio.run(whole_traces.prove_trace(proofs.trace("lot", at=at), prove))
+    return asyncio.run(proofs.prove_trace(proofs.trace("lot", at=at), prove))
 
 
 def both_refuse(raw: bytes, chain_id: bytes | None, code: Code) -> None:
@@ -143,8 +142,8 @@ def test_a_trace_beyond_a_limit_is_refused_and_not_cut(
     ledger: Ledger, monkeypatch: pytest.MonkeyPatch, limit: str
 ):
     exact = {"TWINS_MAX": len(REACHED), "MAX_BYTES": len(trace(ledger).raw)}[limit]
-    monkeypatch.setattr(whole_traces, limit, exact)
+    monkeypatch.setattr(proofs, limit, exact)
     trace(ledger)
-    monkeypatch.setattr(whole_traces, limit, exact - 1)
+    monkeypatch.setattr(proofs, limit, exact - 1)
     with refused(Code.PROOF_TOO_LARGE):
         trace(ledger)

@@ -26,6 +26,7 @@ from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.node.services.updates import stored_updates
@@ -37,7 +38,6 @@ from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import twin_leaves
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.telemetry_pb2 import Record
 

@@ -7,11 +7,12 @@ from typing import Final
 
 import click
 
-from twinledger.client.typed_times import SECONDS_OF_UNIT, block_time, parse_time, relative_time
+from twinledger.client.typed_times import block_time, parse_time, relative_time
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import SECOND_US, UNITS_US
 
 _DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
 
@@ -113,7 +114,7 @@ def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> i
     duration = _DURATION.fullmatch(text)
     if duration is None:
         raise click.BadParameter(f"{text!r} is not a duration like 30s, 5m, 2h or 1d")
-    return int(duration["count"]) * SECONDS_OF_UNIT[duration["unit"]]
+    return int(duration["count"]) * UNITS_US[duration["unit"]] // SECOND_US
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

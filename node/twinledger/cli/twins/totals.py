@@ -11,9 +11,10 @@ from twinledger.cli.shell.options import FILE, twin_argument
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.untrusted import shortened
 from twinledger.proofs.wording.phrases import names, rounded
-from twinledger.twins.totals import HOUR_US, hour_text
+from twinledger.twins.totals import hour_text
 
 
 def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int | None:

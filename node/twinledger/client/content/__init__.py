@@ -5,7 +5,6 @@ against the ledger's commitment, so any holder may be asked for it.
 
 Read in this order: ``contents`` is `ledger.content`; ``selecting`` finds the paths of a name;
 ``holders`` chooses the nodes; ``staging`` sends; ``opening`` reads headers and values, and
-``fetching`` files; ``status`` verifies the holders' statements;
-``resuming`` lets a later process continue an upload; ``private_paths`` keeps a private value from
-being sent in the clear.
+``fetching`` files; ``status`` verifies the holders' statements; ``private_paths`` keeps a private
+value from being sent in the clear.
 """

@@ -5,12 +5,16 @@ before the first chunk, so that it can check each one and refuse early.
 """
 
 import asyncio
+import hmac
 import io
 import mimetypes
+import os
+import secrets
 import stat
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from hashlib import sha256
 from pathlib import Path
 from typing import IO, Any, Final
 
@@ -24,16 +28,17 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap, own_twin, path_of
-from twinledger.client.content.resuming import Seed
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.consortium.identities import IdentityRecord, identity_key
+from twinledger.files import durable
 from twinledger.ledger import canonical, names, values
 from twinledger.ledger.content.header import (
     CHUNK_BYTES,
     FILE_BYTES_MAX,
+    SALT_BYTES,
     VALUE_BYTES_MAX,
     Header,
     commitment,
@@ -46,20 +51,62 @@ from twinledger.ledger.content.reference import (
     content_path,
 )
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import subjects_of
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of, read_readers
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
 _VALID_US: Final = HOUR_US
 """How long staged content stays at least, once it is staged: time to collect signatures."""
 _US_PER_BYTE: Final = 4
 """The time allowed for sending, 250 KB/s. A slower transfer renews its staging at the end."""
+
+
+class Seed:
+    """The seed of one unfinished upload. Its methods block.
+
+    The salt must not follow from anything that lasts, such as the author's key: after an erasure it
+    would tie the commitment to the bytes again. So it follows from a random seed in a file, which
+    is destroyed before the commitment can reach the ledger.
+    """
+
+    def __init__(self, folder: Path, *circumstances: object) -> None:
+        """`circumstances` are all that is public about the upload, its readers included."""
+        self._file = folder / sha256(repr(circumstances).encode()).hexdigest()
+
+    def salted(self, header: Header) -> Header:
+        """Returns the header with a salt that repeats only for the same seed and bytes.
+
+        If the seed cannot be kept, the header stays as it is, and a later upload starts over.
+        """
+        try:
+            self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with suppress(FileExistsError):
+                durable.create(self._file, secrets.token_bytes(SALT_BYTES), 0o600)
+            seed = self._file.read_bytes()
+        except OSError:
+            return header
+        if len(seed) != SALT_BYTES or not any(seed):  # left by a crash
+            return header
+        unsalted = replace(header, salt=bytes(SALT_BYTES)).encode()
+        return replace(header, salt=hmac.digest(seed, unsalted, "sha256"))
+
+    def destroy(self) -> None:
+        """Overwrites and removes the seed, if there is one; BAD_REQUEST if it stays."""
+        try:
+            with self._file.open("r+b") as file:
+                file.write(bytes(SALT_BYTES))
+                file.flush()
+                os.fsync(file.fileno())
+            self._file.unlink()
+        except OSError as error:
+            if os.path.lexists(self._file):
+                detail = f"cannot remove {self._file}: {error.strerror}"
+                raise LedgerError(Code.BAD_REQUEST, detail) from error
 
 
 @dataclass(frozen=True, slots=True)

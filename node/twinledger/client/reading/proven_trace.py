@@ -1,31 +1,45 @@
 """Rebuilds a trace from proofs; the node's own trace is only a hint of what to have proven."""
 
-from collections.abc import Iterator
 from dataclasses import replace
 from typing import TypeAlias
 
+from twinledger.client import proofs
+from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
 from twinledger.client.reading.proven_records import twins_of
+from twinledger.client.reading.verified_access import twin_version
 from twinledger.client.records.twins import Trace, TracedRelationship, TracedTwin, Twin
-from twinledger.proofs.claims import PartsClaim
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import twin_service_pb2
 
 Edges: TypeAlias = dict[str, list[tuple[str, TracedRelationship]]]
 """For each twin, its relationships in the trace's direction, each with the twin it leads to."""
 
 
-def keys_of(hint: Trace) -> Iterator[tuple[str, str]]:
-    """Yields the (twin id, key) pairs to prove; an empty key stands for the twin's own record."""
-    for twin in hint.twins:
-        yield twin.id, ""
-    for each in hint.relationships:
-        yield each.source_id, f"relationship/{each.name}/{each.target_id}"
-
-
-def merge(twins: dict[str, Twin], claim: PartsClaim, height: int) -> None:
-    """Adds the twins and relationships that a claim proves to `twins`."""
-    for twin_id, twin in twins_of(claim, height).items():
-        previous = twins[twin_id].relationships if twin_id in twins else ()
-        twins[twin_id] = replace(twin, relationships=(*previous, *twin.relationships))
+async def prove(
+    light: LightClient, request: twin_service_pb2.TraceRequest, hint: Trace, seconds: float
+) -> Trace:
+    """Returns the trace over those twins and relationships of the hint that are proven."""
+    # An empty key stands for the twin's own record.
+    keys = [(twin.id, "") for twin in hint.twins]
+    keys += [(e.source_id, f"relationship/{e.name}/{e.target_id}") for e in hint.relationships]
+    twins: dict[str, Twin] = {}
+    height = 0
+    for start in range(0, len(keys), KEYS_PER_QUESTION):
+        wanted: dict[str, list[str]] = {}
+        for twin_id, key in keys[start : start + KEYS_PER_QUESTION]:
+            wanted.setdefault(twin_id, []).extend([key] if key else [])
+        answer = await light.ask(
+            proofs.parts(wanted), seconds, min_height=height, hint_height=hint.height
+        )
+        height = answer.height
+        for twin_id, twin in twins_of(answer.claim, height).items():
+            previous = twins[twin_id].relationships if twin_id in twins else ()
+            twins[twin_id] = replace(twin, relationships=(*previous, *twin.relationships))
+    if request.twin_id not in twins:
+        if height < hint.height:  # it may not be certified yet
+            await twin_version(light, request.twin_id, seconds)
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"no trace of {request.twin_id}")
+    return walk(request, twins, hint, height)
 
 
 def walk(

@@ -17,6 +17,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 Message = TypeVar("Message")
@@ -28,9 +29,6 @@ _SERVED_SECONDS: Final = 5.0
 _SILENT_SECONDS: Final = 30.0
 """After this long without a message, the stream moves to the next node. Usually nothing has
 happened, but the node may also be withholding updates."""
-
-_WHOLE_BLOCK: Final = 2**32 - 1
-"""A cursor index after every transaction that a block can hold."""
 
 
 Stream: TypeAlias = "UnaryStreamCall[Any, Message]"
@@ -122,7 +120,7 @@ async def newest(session: Session) -> Cursor:
 
 def after_block(height: int) -> Cursor:
     """Returns the cursor after all transactions of a block."""
-    return Cursor(height, _WHOLE_BLOCK)
+    return Cursor(height, WHOLE_BLOCK)
 
 
 async def resuming(

@@ -4,11 +4,12 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from twinledger.arguments.forms import Time
+from twinledger.client.records.twins import TwinSummary
 from twinledger.client.wire import PAGE_SIZE, microseconds
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
 from twinledger.twins.range_totals import check_range
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import twin_service_pb2
 
 _DIRECTIONS: Final = {
@@ -70,4 +71,14 @@ def trace(
         max_depth=max_depth,
         names=names,
         max_twins=max_twins,
+    )
+
+
+def matches(twin: TwinSummary, request: twin_service_pb2.ListTwinsRequest) -> bool:
+    """Returns whether a twin passes the filters of a list."""
+    return (
+        twin.id.startswith(request.prefix)
+        and (not request.owner or twin.owner == request.owner)
+        and (not request.model or twin.model == request.model)
+        and not (request.only_active and twin.retired)
     )

@@ -26,7 +26,7 @@ from twinledger.client.reading import (
     verified_streams,
 )
 from twinledger.client.reading.agreement import agreed
-from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
+from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.proven_records import block_of, check_receipt, summaries_of, twin_of
 from twinledger.client.reading.rule_pages import RulePage, rule_page
@@ -37,6 +37,7 @@ from twinledger.client.reading.single_node import (
     read_height_at,
     read_proposals,
 )
+from twinledger.client.reading.twin_requests import matches
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
@@ -212,30 +213,9 @@ class VerifiedReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> Trace:
             hint = Trace.from_message(await node.twins.Trace(request, timeout=seconds))
-            return await self._proven_trace(request, hint, seconds)
+            return await proven_trace.prove(self._light, request, hint, seconds)
 
         return await self._session.read(attempt, timeout_seconds)
-
-    async def _proven_trace(
-        self, request: twin_service_pb2.TraceRequest, hint: Trace, seconds: float
-    ) -> Trace:
-        twins: dict[str, Twin] = {}
-        keys = [(twin_id, key) for twin_id, key in proven_trace.keys_of(hint)]
-        height = 0
-        for start in range(0, len(keys), KEYS_PER_QUESTION):
-            wanted: dict[str, list[str]] = {}
-            for twin_id, key in keys[start : start + KEYS_PER_QUESTION]:
-                wanted.setdefault(twin_id, []).extend([key] if key else [])
-            answer = await self._light.ask(
-                proofs.parts(wanted), seconds, min_height=height, hint_height=hint.height
-            )
-            height = answer.height
-            proven_trace.merge(twins, answer.claim, height)
-        if request.twin_id not in twins:
-            if height < hint.height:  # it may not be certified yet
-                await verified_access.twin_version(self._light, request.twin_id, seconds)
-            raise LedgerError(Code.ANSWER_UNPROVEN, f"no trace of {request.twin_id}")
-        return proven_trace.walk(request, twins, hint, height)
 
     def watch(
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
@@ -497,16 +477,6 @@ class VerifiedReads:
 
 Reads: TypeAlias = VerifiedReads | PlainReads
 """The two kinds of reads, which have the same methods."""
-
-
-def matches(twin: TwinSummary, request: twin_service_pb2.ListTwinsRequest) -> bool:
-    """Returns whether a twin passes the filters of a list."""
-    return (
-        twin.id.startswith(request.prefix)
-        and (not request.owner or twin.owner == request.owner)
-        and (not request.model or twin.model == request.model)
-        and not (request.only_active and twin.retired)
-    )
 
 
 def _last_certified(names: Sequence[str]) -> str:

@@ -11,7 +11,8 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.reading.verified_reads import Reads, matches
+from twinledger.client.reading.twin_requests import matches
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest

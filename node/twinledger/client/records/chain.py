@@ -11,7 +11,7 @@ from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.receipt import EventKind, Firing, Receipt, Refusal, firings
 from twinledger.ledger.transaction import TransactionId, transaction_id
 from twinledger.ledger.untrusted import from_node
-from twinledger.ledger.wire import read_message
+from twinledger.ledger.wire import optional, read_message
 from twinledger.v1 import block_pb2, ledger_service_pb2, operator_service_pb2, transaction_pb2
 
 _WARNING_LENGTH_MAX: Final = 2_000
@@ -83,7 +83,7 @@ def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[
         Refusal(
             each.index,
             each.code,
-            each.failed_operation if each.HasField("failed_operation") else None,
+            optional(each, "failed_operation"),
         )
         for each in message.refusals
         if each.index < len(receipts) and _failed(receipts[each.index], each.failed_operation)
@@ -192,8 +192,8 @@ class PeerStatus:
             message.address,
             message.connected,
             message.match_height,
-            message.clock_ahead_us if message.HasField("clock_ahead_us") else None,
-            message.round_trip_us if message.HasField("round_trip_us") else None,
+            optional(message, "clock_ahead_us"),
+            optional(message, "round_trip_us"),
         )
 
 
@@ -262,11 +262,9 @@ class NodeStatus:
             uptime_us=message.uptime_us,
             version=message.version,
             warnings=warnings_of(message.warnings),
-            certified_height=(
-                message.certified_height if message.HasField("certified_height") else None
-            ),
+            certified_height=optional(message, "certified_height"),
             certified_at_s=message.certified_at_s,
-            signed_height=message.signed_height if message.HasField("signed_height") else None,
+            signed_height=optional(message, "signed_height"),
             evidence_count=message.evidence_count,
             certificate_days_left={each.node_id: each.days_left for each in message.certificates},
             shut_out=tuple(message.shut_out),

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
+from twinledger.ledger.wire import optional
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -49,7 +50,7 @@ class ListedEvidence:
         evidence = check_for_chain(message.content, chain_id)
         if (message.witness, message.public_key) != (evidence.witness, evidence.public_key):
             raise LedgerError(Code.EVIDENCE_INVALID, "the node says that it is about somebody else")
-        height = message.disqualified_height if message.HasField("disqualified_height") else None
+        height = optional(message, "disqualified_height")
         return cls(evidence, message.content, height)
 
 

@@ -78,7 +78,7 @@ def versions_of(name: str, state: Mapping[bytes, bytes], wanted: int) -> Iterato
     accepted = listing.accepted_versions(state.get, name, members)
     for version in listing.listed_versions(head, accepted, wanted):
         key = records.version_key(records.version_name(name, version))
-        stored = records.RuleVersion.decode(state.get(key, b""))
+        stored = records.VersionRecord.decode(state.get(key, b""))
         disabled = version <= head.withdrawn or name.partition("/")[0] not in members
         by = () if disabled else tuple(each for each in accepted if accepted[each] == version)
         definition = stored.definition.to_message()

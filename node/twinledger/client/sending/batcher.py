@@ -21,7 +21,7 @@ from twinledger.client.sending.recording import Recorder, Unrecorded
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.totals import HOUR_US
+from twinledger.ledger.limits import HOUR_US
 
 _HOUR_SECONDS: Final = HOUR_US // 1_000_000
 

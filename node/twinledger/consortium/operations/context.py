@@ -38,7 +38,7 @@ class Context:
         budget: The transaction's budget for work that depends on the state.
         history_id: The id that a twin's history has for the operation: that of its effect if a rule
             generated it, else that of its transaction.
-        replayed: Whether the ledger has committed the operation, and a reader applies it again to
+        rebuilding: Whether the ledger has committed the operation, and a reader applies it again to
             rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
             the authors only their names, so checks that need more must be left out.
     """
@@ -51,7 +51,7 @@ class Context:
         "height",
         "history_id",
         "operation_index",
-        "replayed",
+        "rebuilding",
         "salt",
         "time_us",
         "transaction_id",
@@ -71,7 +71,7 @@ class Context:
         operation_index: int,
         budget: WorkBudget,
         *,
-        replayed: bool = False,
+        rebuilding: bool = False,
         effect_id: bytes = b"",
     ) -> None:
         self.chain_id: Final = chain_id
@@ -85,7 +85,7 @@ class Context:
         self.operation_index: Final = operation_index
         self.budget: Final = budget
         self.history_id: Final[bytes] = effect_id or transaction_id
-        self.replayed: Final = replayed
+        self.rebuilding: Final = rebuilding
 
     @property
     def limits(self) -> Limits:

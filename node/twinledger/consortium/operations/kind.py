@@ -52,11 +52,6 @@ class OperationKind(Generic[M, V]):
     key_proofs: Callable[[V], Iterable[KeyProof]] | None = None
 
 
-def optional(message: Any, field: str) -> Any:
-    """Returns an optional field of a message, or None if it is absent."""
-    return getattr(message, field) if message.HasField(field) else None
-
-
 def read_endorsement(message: Any) -> KeyEndorsement | None:
     """Returns a message's endorsement, or None if it has none; raises BAD_NODE."""
     if not message.HasField("endorsement"):

@@ -15,7 +15,6 @@ from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import (
     HASH_SIZE,
     OperationKind,
-    optional,
     read_endorsement,
     read_join_file,
 )
@@ -40,6 +39,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.wire import optional
 from twinledger.v1 import governance_pb2
 
 

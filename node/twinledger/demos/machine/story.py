@@ -15,7 +15,7 @@ from twinledger.demos.machine.plant import Plant, broker_program, start_plant
 from twinledger.demos.machine.readings import INCIDENTS, Reading, load_readings, stretches
 from twinledger.demos.stage import Ending, Figure, Stage, Story
 from twinledger.ledger.canonical import Timestamp
-from twinledger.twins.totals import HOUR_US
+from twinledger.ledger.limits import HOUR_US
 
 MACHINE: Final = "machine-1"
 PREDICTOR: Final = "machine-1-watch"

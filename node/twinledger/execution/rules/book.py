@@ -124,12 +124,14 @@ class RuleBook:
         return ActiveRule(name, decode_version(raw).definition, len(raw))
 
 
-_decode_cached: Final = lru_cache(_CACHED_VERSIONS)(records.RuleVersion.decode)
+_decode_cached: Final = lru_cache(_CACHED_VERSIONS)(records.VersionRecord.decode)
 
 
-def decode_version(raw: bytes) -> records.RuleVersion:
+def decode_version(raw: bytes) -> records.VersionRecord:
     """Returns a decoded version. The cache's key is the whole record, so it is never stale."""
-    return _decode_cached(raw) if len(raw) <= _CACHED_BYTES_MAX else records.RuleVersion.decode(raw)
+    return (
+        _decode_cached(raw) if len(raw) <= _CACHED_BYTES_MAX else records.VersionRecord.decode(raw)
+    )
 
 
 def changes_rules(events: list[Event]) -> bool:

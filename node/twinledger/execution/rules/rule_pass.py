@@ -26,7 +26,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Event, Refusal, firing_event, stored_detail
 from twinledger.ledger.state import Overlay
 from twinledger.twins.access import Access
-from twinledger.twins.effects import Effect
+from twinledger.twins.effects import RuleEffect
 from twinledger.twins.operations.registry import read_operation, work_of_operations
 from twinledger.twins.policy import NO_POLICY, policy_key, policy_of_leaf
 from twinledger.twins.reading import find_twin
@@ -338,7 +338,7 @@ class RulePass:
         for message in firing.operations:
             operation, index = read_operation(message, cause.limits), len(events)
             salt = leaf_salt(firing.seed, index, b"effect")
-            effect = Effect.of(cause.transaction_id, index, rule.name, salt, message)
+            effect = RuleEffect.of(cause.transaction_id, index, rule.name, salt, message)
             # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
             self._budget.charge(len(effect.raw) + work_of_operations([operation], 1))
             context = Context(

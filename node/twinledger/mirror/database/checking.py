@@ -19,6 +19,7 @@ from sqlalchemy import Connection, Row, Table, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.mirror.database import schema, subtrees
@@ -36,7 +37,7 @@ from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
 from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.totals import HOUR_US, PeriodRecord, TotalsKey, chain_samples, periods_at
+from twinledger.twins.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
 
 _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20

@@ -155,7 +155,7 @@ def _rule_head(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _rule_version(_key: Values, raw: bytes) -> list[Values]:
-    record = rule_records.RuleVersion.decode(raw)
+    record = rule_records.VersionRecord.decode(raw)
     rule = record.definition
     text = storable(print_rule(rule.to_message()))
     offered_to = None if record.offered_to is None else " ".join(record.offered_to)
@@ -163,7 +163,7 @@ def _rule_version(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _rule_inputs(_key: Values, raw: bytes) -> list[Values]:
-    return [(path,) for path in rule_records.RuleVersion.decode(raw).definition.paths]
+    return [(path,) for path in rule_records.VersionRecord.decode(raw).definition.paths]
 
 
 def _acceptance_key(name: str) -> Values:

@@ -272,7 +272,9 @@ def definitions(view: View) -> Callable[[str], Definition]:
     """Returns a function from a version's name to its definition, which decodes each only once."""
     return cache(
         lambda name: (
-            records.RuleVersion.decode(view.state.get(records.version_key(name)) or b"").definition
+            records.VersionRecord.decode(
+                view.state.get(records.version_key(name)) or b""
+            ).definition
         )
     )
 

@@ -13,7 +13,7 @@ from sqlalchemy import BigInteger, Row, bindparam, literal, null, select, tuple_
 
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import (
@@ -35,18 +35,15 @@ from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
 from twinledger.mirror.reading.view import View
 from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.totals import HOUR_US
 
 PAGE_MAX: Final = 10_000
 BUCKETS_MAX: Final = 10_000
 REPORTS_EXAMINED: Final = 10_000
 """The most values whose authors are looked up for one twin."""
 
-_SECOND_US: Final = 1_000_000
-_UNITS_US: Final = {"ms": 1_000, "s": _SECOND_US, "m": 60 * _SECOND_US, "h": HOUR_US, "d": DAY_US}
 _EVERY: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d)")
 _ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
-    count * _UNITS_US[unit]
+    count * UNITS_US[unit]
     for unit, counts in {
         "ms": (1, 2, 5, 10, 20, 50, 100, 200, 500),
         "s": (1, 2, 5, 10, 15, 30),
@@ -64,7 +61,7 @@ def parse_every(text: str) -> int:
     if length is None:
         detail = f"{excerpt(text)} is not a length like 500ms, 30s, 5m, 2h or 1d"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    return int(length[1]) * _UNITS_US[length[2]]
+    return int(length[1]) * UNITS_US[length[2]]
 
 
 def page(

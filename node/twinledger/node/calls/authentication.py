@@ -4,19 +4,20 @@ A refused caller learns nothing else: not the chain, the node, or whether an ide
 admitted caller is checked again for every message of a stream, so revocation ends open streams.
 """
 
+import time
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
 from twinledger.node.calls.intake import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
-from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -24,6 +25,51 @@ from twinledger.twins.visibility import Visibility
 
 _TOKENS_KEPT: Final = 4096
 """The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
+
+_BURST_SECONDS: Final = 2.0
+"""The size of a bucket, in seconds of the allowed rate."""
+_IDENTITIES_KEPT: Final = 16_384
+"""The most buckets in memory. An identity whose bucket was dropped starts with a full one."""
+
+
+@dataclass(slots=True)
+class _Bucket:
+    level: float
+    filled_at_s: float
+
+
+@dataclass(slots=True)
+class Rates:
+    """The buckets of all callers of this node."""
+
+    clock_s: Callable[[], float] = time.monotonic
+    _buckets: "OrderedDict[IdentityName, _Bucket]" = field(default_factory=OrderedDict)
+
+    def take(self, identity: IdentityName, count: int, per_second: int) -> int:
+        """Takes up to `count` tokens from an identity's bucket; returns how many it took."""
+        bucket = self._filled(identity, per_second)
+        passed = min(count, int(bucket.level))
+        bucket.level -= passed
+        return passed
+
+    def refusal(self, identity: IdentityName, per_second: int) -> LedgerError:
+        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
+        missing = 1.0 - self._filled(identity, per_second).level
+        after_us = max(1, int(missing / per_second * 1e6))
+        detail = f"at most {per_second} requests a second"
+        return LedgerError(Code.RATE_LIMITED, detail, retry_after_us=after_us)
+
+    def _filled(self, identity: IdentityName, per_second: int) -> _Bucket:
+        now_s, most = self.clock_s(), max(1.0, _BURST_SECONDS * per_second)
+        bucket = self._buckets.get(identity)
+        if bucket is None:
+            bucket = self._buckets[identity] = _Bucket(most, now_s)
+            if len(self._buckets) > _IDENTITIES_KEPT:
+                self._buckets.popitem(last=False)
+        self._buckets.move_to_end(identity)
+        bucket.level = min(most, bucket.level + (now_s - bucket.filled_at_s) * per_second)
+        bucket.filled_at_s = now_s
+        return bucket
 
 
 @dataclass(slots=True)

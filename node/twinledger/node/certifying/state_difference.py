@@ -8,6 +8,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.wire import optional
 from twinledger.node.peers.bounds import KEYS_MAX
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.storage.chain.trees import ChainTrees
@@ -45,7 +46,7 @@ def state_difference(
     Raises:
         LedgerError: PROOF_INVALID if the peer's answer is not the certified value.
     """
-    value = certified.value if certified.HasField("value") else None
+    value = optional(certified, "value")
     _verify(key, value, certified.proof, header)
     own = trees.value_at(key, header.height)
     if key.startswith(TWINS) and value is not None and own is not None:

@@ -67,7 +67,7 @@ def _require_put(state: CountedState, staged: Staged, author: IdentityRecord, no
     readers = read_readers(staged.readers)
     twin = load_active_twin(state, reference.twin_id)
     access = Access(twin.owner, load_policy(state, twin.twin_id), now_us)
-    guard = Guard(twin, access, (author,), replayed=False)
+    guard = Guard(twin, access, (author,), rebuilding=False)
     if not access.decide(author, Permission.WRITE, path).allowed:
         detail = f"{author.identity} has no write permission for {guard.part(path)}"
         raise LedgerError(Code.ACCESS_DENIED, detail)

@@ -37,6 +37,7 @@ from typing import Final, Self, TypeAlias
 from urllib.parse import unquote
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import host_and_port
 from twinledger.node.listening.barring import Address, Barring, keep_out
 from twinledger.node.listening.channelz import certificates_of
 
@@ -104,14 +105,14 @@ class Port:
         Raises:
             LedgerError: CONFIG_INVALID when the host has no address.
         """
-        host, _, number = address.rpartition(":")
+        host, number = host_and_port(address)
         try:
-            resolved = socket.getaddrinfo(host.strip("[]"), int(number), type=socket.SOCK_STREAM)
+            resolved = socket.getaddrinfo(host, number, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{address}: {error}") from error
         hosts = frozenset(_host(str(each[4][0])) for each in resolved)
         of_address = max(1, most * address_percent // 100)
-        return cls(name, hosts, int(number), most, of_address, for_nodes)
+        return cls(name, hosts, number, most, of_address, for_nodes)
 
     @property
     def most_at_host(self) -> int:

@@ -10,15 +10,15 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from twinledger.consensus import NodeId
+from twinledger.consensus import Configuration, NodeId
+from twinledger.consensus.quorum import WON, joint_vote
 from twinledger.execution.results import Execution
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.monitoring.clock_alarm import ClockAlarm
-from twinledger.node.monitoring.leader_calls import REPEAT_S, LeaderCalls, enough
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
@@ -32,6 +32,98 @@ _OPERATORS_CALL_S: Final = 60.0
 """How long an operator's call lasts."""
 
 logger = logging.getLogger(__name__)
+
+REPEAT_S: Final = 1.0
+"""The interval at which a call is repeated."""
+_COUNTS_S: Final = 5.0
+"""How long a call counts without being repeated."""
+
+
+@dataclass(slots=True)
+class ClockAlarm:
+    """One node's alarm about block time. The caller passes times, in microseconds since 1970.
+
+    Expiry and validity depend on block time. A leader that holds it back keeps expired things valid
+    and delays identities that should become valid. No follower can prove this, but each has a
+    clock.
+
+    Attributes:
+        within_us: How long new blocks may keep lagging before the alarm is raised.
+    """
+
+    within_us: int
+    _leadership: Leadership | None = None
+    _sentence: str = ""
+    _first_late: tuple[int, int] | None = None
+    """Arrival time and block time of the first late block; None if the newest was on time."""
+
+    def against(self, leadership: Leadership | None) -> str:
+        """Returns the alarm's text for logs and status; empty if this leadership has none."""
+        return self._sentence if leadership == self._leadership else ""
+
+    def look(
+        self, now_us: int, leadership: Leadership, block_time_us: int, max_lag_us: int
+    ) -> bool:
+        """Checks the time of a block that just arrived; returns whether that raises a new alarm.
+
+        Late blocks of one leader count together, across its terms. A node that is catching up also
+        receives old blocks, but their times advance faster than its clock.
+        """
+        if leadership != self._leadership:
+            _, previous = self._leadership or (0, "")
+            if leadership[1] != previous:
+                self._first_late = None
+            self._leadership, self._sentence = leadership, ""
+        if now_us - block_time_us <= max_lag_us:
+            self._first_late, self._sentence = None, ""
+            return False
+        first_us, first_time_us = self._first_late = self._first_late or (now_us, block_time_us)
+        passed_us = now_us - first_us
+        if passed_us < self.within_us or block_time_us - first_time_us >= 2 * passed_us:
+            return False
+        new = not self._sentence
+        lag_s = (now_us - block_time_us) / 1e6
+        self._sentence = (
+            f"{leadership[1]} leads and dates its blocks {lag_s:.0f} s back by this node's time:"
+            " nothing expires in time. If this persists, call for another leader:"
+            f" {Step.CALL_FOR_LEADER}."
+        )
+        return new
+
+
+@dataclass(slots=True)
+class LeaderCalls:
+    """The newest call of every node. The caller passes times, in monotonic seconds.
+
+    A call names a term and its leader, so it ends with them, and the caller repeats it while it
+    applies. It takes a majority of the voters: fewer could not elect anybody else, and one member
+    alone can depose nobody.
+    """
+
+    _calls: dict[NodeId, tuple[Leadership, float]] = field(default_factory=dict)
+
+    def note(self, caller: NodeId, leadership: Leadership, now_s: float) -> None:
+        """Records a call, replacing the caller's previous one."""
+        self._calls[caller] = leadership, now_s
+
+    def standing(self, now_s: float) -> dict[NodeId, Leadership]:
+        """Returns the calls that count now, by caller."""
+        return {
+            caller: against
+            for caller, (against, at_s) in self._calls.items()
+            if now_s - at_s < _COUNTS_S
+        }
+
+    def against(self, leadership: Leadership | None, now_s: float) -> frozenset[NodeId]:
+        """Returns the nodes whose calls against this leadership count now."""
+        calls = self.standing(now_s)
+        return frozenset(caller for caller, against in calls.items() if against == leadership)
+
+
+def enough(configuration: Configuration, callers: Collection[NodeId]) -> bool:
+    """Returns whether the callers are a majority of the voters; of both sets during a change."""
+    calls = dict.fromkeys(callers, True)
+    return joint_vote(configuration.voters, configuration.outgoing, calls) is WON
 
 
 @dataclass(slots=True)

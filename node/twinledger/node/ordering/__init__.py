@@ -5,11 +5,9 @@ decides what a transaction does (that is `execution`) and never certifies a bloc
 
 Read in the order that a transaction travels:
 
-1. `submission` admits it, after `preparation` has parsed it and verified its signatures,
-   unless `locating` finds it on the ledger.
+1. `submission` admits it, after `preparation` has parsed it and verified its signatures.
 2. `pool` holds it; `turns` shares the pool and the threads fairly.
-3. `proposer` forwards it to the leader, or puts it into a block whose size `pace` sets.
-   `burst` makes it wait while single calls keep arriving. `rule_costs` forecasts its rules.
+3. `proposer` forwards it to the leader, or puts it into a block.
 4. `replica` runs the consensus core against the log and the peers.
 5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
 6. `feed` wakes the callers who wait for it.

@@ -13,8 +13,8 @@ from twinledger.execution.results import Execution, Parent
 from twinledger.execution.step import limits_of, step
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
-from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.proposer import Pace
 from twinledger.storage.chain.store import ChainStore
 
 logger = logging.getLogger(__name__)

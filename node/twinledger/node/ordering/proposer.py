@@ -29,9 +29,7 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.burst import Burst
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.pool import WORK_MAX, Pending, Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
@@ -57,6 +55,7 @@ _AGAIN_LESS: Final = 16
 accepts all of it: the leader has to parse the transactions that it refuses, too.
 """
 _NO_CODE: Final = "a code that does not exist"
+_BLOCKS_IN_FLIGHT: Final = 4
 _FULL_BLOCKS: Final = 3
 """The work in flight, in full blocks. One is being executed; the others travel for twice as long,
 which is enough for a round trip around the world.
@@ -67,6 +66,85 @@ _TRAVEL_S: Final = 0.02
 """A block that is not committed after this time is travelling, and the next need not wait."""
 
 logger = logging.getLogger(__name__)
+
+_TARGET_S: Final = 0.1
+"""The target time for executing a block: long enough that its fixed cost matters little."""
+_LEAST: Final = 5_000
+"""The minimum work of a block, however long blocks take: a few small transactions."""
+
+QUIET_S: Final = 0.002
+"""A burst ends after this time without an arrival."""
+WAITS_MAX: Final = 20
+"""A burst is prolonged by QUIET_S at most this many times."""
+
+
+class Burst:
+    """True while single transactions keep arriving. Used by the event loop only.
+
+    gRPC hands over one call for each turn of the event loop and keeps the others out of sight. If
+    the first few were ordered at once, their block would make the turns long, the next block would
+    be as small, and hundreds of waiting calls would each pay a block's fixed cost. So nothing is
+    passed on while calls keep coming, up to a bound. What has waited through one burst never waits
+    for the next.
+    """
+
+    def __init__(self, ended: Callable[[], None], is_executing: Callable[[], bool]) -> None:
+        """Calls `ended` at the end of each burst.
+
+        While a block is executed calls are accepted slowly, so a pause then does not end a burst.
+        """
+        self._is_executing = is_executing
+        self._ended = ended
+        self._arrivals = 0
+        self._is_due = False
+        """Whether a burst has ended since everything was last passed on."""
+
+    def __bool__(self) -> bool:
+        return self._arrivals > 0 and not self._is_due
+
+    def passed_on(self) -> None:
+        """Notes that no transaction is left waiting, so that later ones may wait for a burst."""
+        self._is_due = False
+
+    def arrived(self) -> None:
+        """Notes a single transaction that found others pending. A lone one never waits."""
+        self._arrivals += 1
+        if self._arrivals == 1:
+            self._wait(0)
+
+    def _wait(self, waits: int) -> None:
+        before = self._arrivals, self._is_executing()
+        asyncio.get_running_loop().call_later(QUIET_S, self._look, *before, waits)
+
+    def _look(self, arrivals_before: int, was_executing: bool, waits: int) -> None:
+        goes_on = self._arrivals > arrivals_before or was_executing or self._is_executing()
+        if goes_on and waits < WAITS_MAX:
+            self._wait(waits + 1)
+        else:
+            self._arrivals, self._is_due = 0, True
+            self._ended()
+
+
+@dataclass(slots=True)
+class Pace:
+    """The amount of work that this machine executes in about the target time.
+
+    Attributes:
+        work: The budget of the next block, in the units of `execution.work`.
+    """
+
+    work: int = 50_000
+
+    def executed(self, work: int, took_s: float) -> None:
+        """Adjusts the budget from the CPU time that a block took.
+
+        A block that was less than half full is ignored unless it took too long, because most of its
+        time is fixed cost. One block changes the budget only a little, since it may have waited for
+        other work.
+        """
+        if took_s > _TARGET_S or 2 * work >= self.work:
+            fits = int(work * _TARGET_S / max(took_s, 1e-6))
+            self.work = max(_LEAST, self.work // 2, min(fits, 2 * self.work))
 
 
 class _Proposed(NamedTuple):
@@ -100,7 +178,6 @@ class Proposer:
     replica: Replica
     limits: Callable[[], Limits]
     feed: Feed[Any]
-    max_blocks_in_flight: int
     recheck_refused: Callable[[Sequence[Pending]], Awaitable[None]]
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
@@ -185,7 +262,7 @@ class Proposer:
         work = sum(block.expected_work for block in self._in_flight)
         return (
             executed >= self.replica.first_index_led
-            and self.replica.core.last_index - executed < self.max_blocks_in_flight
+            and self.replica.core.last_index - executed < _BLOCKS_IN_FLIGHT
             and work < _FULL_BLOCKS * self.pace.work
         )
 

@@ -7,8 +7,8 @@ receipt, and for a pending one the caller joins those who wait for it.
 
 import asyncio
 from collections import OrderedDict, deque
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
@@ -28,20 +28,73 @@ from twinledger.ledger.receipt import Receipt, Refusal, refusals_by_index
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.ordering.locating import Locating, Locations
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.turns import Account, Line, in_pieces
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
 ADMITTED_AT_ONCE: Final = 32
 """Transactions admitted in one turn of the event loop, which busy threads stretch fivefold."""
+LOCATED_INLINE: Final = MAX_INLINE
+"""Up to this many are looked up on the event loop, which is cheaper than using a thread."""
 _REFUSED: Final = Account("refused", "")
 """The account under which transactions that the leader refused are prepared again."""
 _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
+
+Locations = dict[TransactionId, Location]
+
+
+class Locating:
+    """The lookups that are in use. Used by the event loop only.
+
+    Each read of the disk hands the interpreter to another thread. On a busy node the loop would
+    wait a millisecond or two for every transaction, and a leader whose turns are that long is
+    replaced. So a thread reads, and the blocks that are executed meanwhile are added to its answer.
+    """
+
+    def __init__(self, chain: ChainReader) -> None:
+        """Has no lookup open yet."""
+        self._chain = chain
+        self._clients = Line(2)  # leaves threads for peers and for other work
+        self._open: dict[object, tuple[set[TransactionId], Locations]] = {}
+
+    @asynccontextmanager
+    async def following(
+        self, transaction_ids: Sequence[TransactionId], party: Hashable = None
+    ) -> AsyncIterator[Locations]:
+        """Yields the locations of those that are in blocks, and keeps them current while entered.
+
+        A few are read at once. Otherwise a client's `party` waits for its turn; a peer has none.
+        """
+        key, locations = object(), Locations()
+        self._open[key] = set(transaction_ids), locations
+        try:
+            if len(transaction_ids) <= LOCATED_INLINE:
+                locations.update(self._read(transaction_ids))
+            else:
+                async with nullcontext() if party is None else self._clients.turn(party):
+                    locations.update(await asyncio.to_thread(self._read, transaction_ids))
+            yield locations
+        finally:
+            del self._open[key]
+
+    def executed(self, height: int, consumed: Iterable[tuple[TransactionId, int]]) -> None:
+        """Adds a stored block's transactions to the tables, before any of them is settled."""
+        if self._open:
+            indexes = dict(consumed)
+            in_block = set(indexes)
+            for wanted, locations in self._open.values():
+                for each in wanted & in_block:
+                    locations[each] = Location(height, indexes[each])
+
+    def _read(self, transaction_ids: Sequence[TransactionId]) -> Locations:
+        return {
+            each: location for each in transaction_ids if (location := self._chain.location(each))
+        }
 
 
 @dataclass(slots=True)

@@ -1,10 +1,9 @@
 """LedgerService: submitting, transaction status, blocks and the head."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
-from operator import itemgetter
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 
 from twinledger.consortium.convictions import convictions
 from twinledger.ledger import names
@@ -12,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.evidence import Evidence, decode_evidence
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.wire import optional
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized
@@ -19,7 +19,7 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
-from twinledger.node.ordering.turns import PIECE, Account
+from twinledger.node.ordering.turns import Account
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, status_message
@@ -38,8 +38,6 @@ MAX_STREAM_WAITING: Final = 8192
 
 CERTIFYING_S: Final = 3.0
 """How long a proof waits for a height to be certified, before the caller gets an error."""
-
-_Results = TypeVar("_Results", pb.SubmitBatchResponse, pb.SubmitStreamResponse)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -69,23 +67,6 @@ class LedgerService:
         return pb.SubmitResponse(status=self._status(caller, transaction_id, outcome))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
-    async def submit_batch(
-        self, request: pb.SubmitBatchRequest, caller: Caller
-    ) -> pb.SubmitBatchResponse:
-        """Submits many transactions, each with its own outcome."""
-        _check_batch(request.transactions)
-        async with self._outcomes(caller) as outcomes:
-            _offer(outcomes, request, 0, caller)
-            await outcomes.admit()
-            results = [await outcomes.next() for _ in range(len(request.transactions))]
-        results.sort(key=itemgetter(0))
-        response = pb.SubmitBatchResponse()
-        for begin in range(0, len(results), PIECE):
-            self._render(caller, results[begin : begin + PIECE], response)
-            await asyncio.sleep(0)
-        return response
-
-    @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], caller: Caller
     ) -> AsyncIterator[pb.SubmitStreamResponse]:
@@ -97,7 +78,7 @@ class LedgerService:
             admitter.add_done_callback(outcomes.wake)
             try:
                 while (results := await outcomes.batch(reader, admitter)) is not None:
-                    yield self._render(caller, results, pb.SubmitStreamResponse())
+                    yield self._render(caller, results)
                 await (admitter if admitter.done() else reader)
             finally:
                 for task in (reader, admitter):
@@ -118,10 +99,16 @@ class LedgerService:
     ) -> None:
         sequence = 0
         async for request in requests:
-            _check_batch(request.transactions)
+            count = len(request.transactions)
+            if count > MAX_BATCH:
+                detail = f"at most {MAX_BATCH} transactions in a message"
+                raise LedgerError(Code.BAD_REQUEST, detail)
             await outcomes.room(MAX_STREAM_WAITING)
-            _offer(outcomes, request, sequence, caller)
-            sequence += len(request.transactions)
+            passed = caller.take(count)  # as many as the rate limit allows
+            outcomes.offer(request.transactions[:passed], sequence, request.wait_for)
+            if passed < count:
+                outcomes.refuse(sequence + passed, count - passed, caller.refusal())
+            sequence += count
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
@@ -154,7 +141,7 @@ class LedgerService:
     ) -> AsyncIterator[bytes]:
         """Yields blocks in order. Without an end height, it follows the chain."""
         height = request.from_height
-        last = request.to_height if request.HasField("to_height") else None
+        last = optional(request, "to_height")
         while last is None or height <= last:
             await self.feed.reached(height)
             yield await self.readers.run(caller.sender, self._streamed, height)
@@ -233,8 +220,9 @@ class LedgerService:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.feed.height}")
         return block_message(self.chain.block(height))
 
-    def _render(self, caller: Caller, results: list[Result], response: _Results) -> _Results:
-        """Returns the response with these results added. A shared error is rendered once."""
+    def _render(self, caller: Caller, results: list[Result]) -> pb.SubmitStreamResponse:
+        """Returns the response with these results. A shared error is rendered once."""
+        response = pb.SubmitStreamResponse()
         add, errors = response.results.add, dict[LedgerError, pb.Error]()
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
@@ -249,25 +237,6 @@ class LedgerService:
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
         return status_message(transaction_id, status, self.feed.certified_height, caller.record)
-
-
-def _offer(
-    outcomes: Outcomes,
-    request: pb.SubmitBatchRequest | pb.SubmitStreamRequest,
-    first: int,
-    caller: Caller,
-) -> None:
-    """Offers as many as the rate limit allows, and refuses the rest with a retry delay."""
-    count = len(request.transactions)
-    passed = caller.take(count)
-    outcomes.offer(request.transactions[:passed], first, request.wait_for)
-    if passed < count:
-        outcomes.refuse(first + passed, count - passed, caller.refusal())
-
-
-def _check_batch(transactions: Sequence[bytes]) -> None:
-    if len(transactions) > MAX_BATCH:
-        raise LedgerError(Code.BAD_REQUEST, f"at most {MAX_BATCH} transactions in a message")
 
 
 def _evidence_response(local: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:

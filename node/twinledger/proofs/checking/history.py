@@ -22,7 +22,7 @@ from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.effects import Effect
+from twinledger.twins.effects import RuleEffect
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
 
@@ -77,7 +77,7 @@ def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
 
 
 def _update_facts(
-    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, Effect]
+    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, RuleEffect]
 ) -> list[dict[str, Any]]:
     operations = {
         id_: dict(enumerate(operation_messages(each.body)))

@@ -14,10 +14,11 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
+from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.range_totals import Totals, combined, of_periods
-from twinledger.twins.totals import HOUR_US, TOTALS, TotalsKey, chain_samples, hour_text
+from twinledger.twins.totals import TOTALS, TotalsKey, chain_samples, hour_text
 
 LIMITS: Final = (
     "Who recorded the samples: anybody who may write the series can add some, with earlier dates.",

@@ -7,12 +7,12 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import json_form, values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.wire import optional
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
 from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
 

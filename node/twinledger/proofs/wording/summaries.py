@@ -27,7 +27,7 @@ from twinledger.proofs.wording.phrases import (
     value,
 )
 from twinledger.twins import state_kinds
-from twinledger.twins.effects import Effect
+from twinledger.twins.effects import RuleEffect
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import own_parts
 from twinledger.twins.models.records import MODELS
@@ -93,11 +93,11 @@ def _outcome(
     yield from _firings(receipt.events, _by_id(effects or receipt.effects))
 
 
-def _by_id(effects: Iterable[bytes]) -> dict[bytes, Effect]:
-    return {effect.id: effect for effect in map(Effect.decode, effects)}
+def _by_id(effects: Iterable[bytes]) -> dict[bytes, RuleEffect]:
+    return {effect.id: effect for effect in map(RuleEffect.decode, effects)}
 
 
-def _firings(events: Sequence[Event], disclosed: dict[bytes, Effect]) -> Iterator[str]:
+def _firings(events: Sequence[Event], disclosed: dict[bytes, RuleEffect]) -> Iterator[str]:
     for firing in firings(events):
         rule, twin = f"the rule {name(firing.rule)}", name(firing.twin_id)
         if firing.failed:

@@ -4,8 +4,7 @@ All of it is derived from the log, so it is never synced. It does not execute bl
 results. State kinds and their indexes come from ``twins.state_kinds``.
 
 Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
-(applying blocks, pruning), ``changed_records`` (for mirrors), ``past`` (earlier heights),
-``parent_state`` and ``newest`` (the caches of execution and of admission),
-``proofs``, ``set_changes`` (the changes of the witness set) and
-``record_names`` (descriptions of records, for audits).
+(applying blocks, pruning, caches), ``changed_records`` (for mirrors), ``past`` (earlier heights),
+``proofs``, ``set_changes`` (the changes of the witness set) and ``record_names`` (descriptions of
+records, for audits).
 """

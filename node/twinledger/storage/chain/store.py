@@ -11,6 +11,8 @@ operator lowers the number of kept heights, the chain catches up while it runs.
 """
 
 import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from threading import BoundedSemaphore
 from types import TracebackType
@@ -20,12 +22,11 @@ from twinledger.consensus import Index
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
+from twinledger.ledger.state import StateView
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
-from twinledger.storage.chain.newest import NewestState
-from twinledger.storage.chain.parent_state import ParentState
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -58,6 +59,88 @@ MAX_PRUNED: Final = 2
 """The most heights that one block prunes."""
 MAX_SNAPSHOTS: Final = 256
 """The most open snapshots. Each keeps old values on disk while it is open."""
+
+RECORDS_MAX: Final = 4096
+
+GENERATION_BYTES: Final = 16 << 20
+"""The cache holds two generations, each of this size and one record more."""
+_ENTRY_BYTES: Final = 160
+"""The memory of a cached record besides its key and value."""
+
+
+class ParentState:
+    """Execution's StateReader. Only for the thread that applies blocks.
+
+    Another thread could read a record, be overtaken by a block, and then cache the old value.
+
+    Records, and the absence of records, enter the young generation when they are read or written.
+    When that is full it becomes the old one, and what was not used since the last time is dropped.
+    """
+
+    def __init__(self, chain: ChainReader, generation_bytes: int = GENERATION_BYTES) -> None:
+        self.seen: Final = chain.seen
+        self.tally: Final = chain.tally
+        self.tree_page: Final = chain.trees.tree_page
+        self._chain = chain
+        self._generation_bytes = generation_bytes
+        self._young: dict[bytes, bytes | None] = {}
+        self._old: dict[bytes, bytes | None] = {}
+        self._young_bytes = 0
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key of the agreed state."""
+        if key in self._young:
+            return self._young[key]
+        value = self._old.pop(key) if key in self._old else self._chain.get(key)
+        self._young[key] = value
+        self._count(len(key) + len(value or b"") + _ENTRY_BYTES)
+        return value
+
+    def advance(self, writes: Mapping[bytes, bytes | None]) -> None:
+        """Takes the writes of a block, once they are stored."""
+        for key, value in writes.items():
+            young = self._young
+            replaced = len(young[key] or b"") if key in young else -len(key) - _ENTRY_BYTES
+            young[key] = value  # hides the old generation's value, and outlives it
+            if grown := len(value or b"") - replaced:
+                self._count(grown)
+
+    def _count(self, added_bytes: int) -> None:
+        self._young_bytes += added_bytes
+        if self._young_bytes > self._generation_bytes:
+            self._old, self._young, self._young_bytes = self._young, {}, 0
+
+
+class NewestState:
+    """The newest state, of which each record is read from the disk once between two blocks.
+
+    Nothing is remembered across or during the write of a block, so a read never returns an older
+    value than the disk has: a revocation takes effect at once. Any thread may read.
+    """
+
+    def __init__(self, stored: StateView) -> None:
+        """Remembers nothing yet."""
+        self._stored = stored
+        self._records: dict[bytes, bytes | None] | None = {}
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key of the agreed state."""
+        records = self._records  # if a write begins meanwhile, this one is never used again
+        if records is not None and key in records:
+            return records[key]
+        value = self._stored.get(key)
+        if records is not None and len(records) < RECORDS_MAX:
+            records[key] = value
+        return value
+
+    @contextmanager
+    def changing(self) -> Iterator[None]:
+        """Forgets everything, and remembers nothing while the caller changes the stored state."""
+        self._records = None
+        try:
+            yield
+        finally:
+            self._records = {}
 
 
 def open_database(path: Path, *, create: bool = False) -> Database:

@@ -12,7 +12,6 @@ from typing import Any, Final, Literal, TypeVar
 
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -22,6 +21,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
+from twinledger.ledger.wire import optional
 from twinledger.twins.access_rules import COMMANDS, Permission
 from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.commands import (
@@ -87,13 +87,13 @@ def send(state: StateDraft, operation: SendCommand, context: Context) -> Event:
     guard = Guard.of(state, twin, context)
     guard.require(Permission.COMMAND, (_path(operation.name),), None)
     _check_deadline(operation.deadline_us - context.time_us)
-    if operation.device is not None and not context.replayed:
+    if operation.device is not None and not context.rebuilding:
         device = find_identity(state, operation.device)
         if device is None or device.revoked or device.role is not Role.DEVICE:
             raise LedgerError(Code.WRONG_DEVICE, f"there is no device {operation.device}")
     value = _conform(state, guard, twin.model, operation.name, "request", operation.value)
     listed = load_list(state, twin.twin_id)
-    if not context.replayed:
+    if not context.rebuilding:
         _check_room(twin, listed, context)
 
     if len(listed) == KEPT_MAX:
@@ -185,7 +185,7 @@ def answer(state: StateDraft, operation: AnswerCommand, context: Context) -> Eve
             Code.COMMAND_ANSWERED if request.answered else Code.COMMAND_EXPIRED, label
         )
     fields, value = split_request(raw)
-    if not context.replayed:
+    if not context.rebuilding:
         _check_device(guard, _path(operation.name), fields["device"], label)
     result = operation.result
     if not operation.error:

@@ -12,7 +12,6 @@ from typing import Final, TypeVar
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.consortium.storing import is_removed
 from twinledger.ledger import names
 from twinledger.ledger.content.reference import (
@@ -26,6 +25,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import CountedState, StateDraft, StateView
+from twinledger.ledger.wire import optional
 from twinledger.twins import tallies
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import Permission, Subject
@@ -144,7 +144,7 @@ def check_put(
             BAD_READERS.
     """
     before = find_content(state, guard.twin.twin_id, path)
-    if guard.replayed:
+    if guard.rebuilding:
         return before
     if not is_file(path):
         top, _, rest = path.partition("/")
@@ -247,7 +247,7 @@ def share(state: StateDraft, operation: ShareContent, context: Context) -> Event
     guard = Guard.of(state, twin, context)
     content = _load_to_administer(state, guard, operation.path, operation.expected_version)
     readers = tuple(sorted({*content.readers, *operation.add}.difference(operation.remove)))
-    if not context.replayed:
+    if not context.rebuilding:
         _require_reader(guard, content.path, content.readers)
         _check_change(state, content, operation, readers)
         _check_new_readers(state, context.agreed, operation.add)

@@ -26,7 +26,7 @@ _LEVEL_WORK: Final = 5
 class Guard:
     """A twin with its access rules at the block's time, and the authors who want to change it."""
 
-    __slots__ = ("access", "authors", "replayed", "twin")
+    __slots__ = ("access", "authors", "rebuilding", "twin")
 
     def __init__(
         self,
@@ -34,18 +34,18 @@ class Guard:
         access: Access,
         authors: tuple[IdentityRecord, ...],
         *,
-        replayed: bool,
+        rebuilding: bool,
     ) -> None:
         self.twin: Final = twin
         self.access: Final = access
         self.authors: Final = authors
-        self.replayed: Final = replayed
+        self.rebuilding: Final = rebuilding
 
     @staticmethod
     def of(state: StateView, twin: TwinRecord, context: Context) -> Guard:
         """Returns the guard of a twin for one operation."""
         access = Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)
-        return Guard(twin, access, context.authors, replayed=context.replayed)
+        return Guard(twin, access, context.authors, rebuilding=context.rebuilding)
 
     def require(
         self, permission: Permission, paths: Sequence[str], expected_version: int | None
@@ -55,7 +55,7 @@ class Guard:
         Raises:
             LedgerError: ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
         """
-        if self.replayed:
+        if self.rebuilding:
             return
         twin, access = self.twin, self.access
         if access.policy is NO_POLICY:  # the default rules decide all paths alike
@@ -83,7 +83,7 @@ class Guard:
 
     def require_signed(self, sign_off: SignOff) -> None:
         """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""
-        if self.replayed or signed_enough(sign_off, self.authors):
+        if self.rebuilding or signed_enough(sign_off, self.authors):
             return
         detail = f"this change of {self.twin.twin_id} needs more signatures"
         if self.shows_twin(sign_off.path):  # then `access explain` lists the sign-off too
@@ -94,7 +94,7 @@ class Guard:
 
     def require_no_guard_inside(self, paths: Iterable[str]) -> None:
         """Raises GUARDED_PART if maps at these paths could get around a rule for their entries."""
-        if self.replayed:
+        if self.rebuilding:
             return
         if path := self.access.policy.guarded_inside(paths, self.access.time_us):
             raise LedgerError(Code.GUARDED_PART, self.part(path))
@@ -143,6 +143,6 @@ def require_keeper(context: Context, member: MemberName, action: str) -> None:
     Raises:
         LedgerError: ACCESS_DENIED, which names the `action`.
     """
-    if not (has_keeper(context, member) or context.replayed):
+    if not (has_keeper(context, member) or context.rebuilding):
         detail = f"{action} needs the signature of an admin or operator of {member}"
         raise LedgerError(Code.ACCESS_DENIED, detail)

@@ -8,7 +8,6 @@ from typing import Any, Final, Protocol, TypeVar, cast
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH
@@ -19,6 +18,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.ledger.values import from_wire
+from twinledger.ledger.wire import optional
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
 from twinledger.twins.change import charge_for_replacing, encoded_origin, store_update
@@ -236,7 +236,7 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
-    if operation.successor_id is not None and not context.replayed:
+    if operation.successor_id is not None and not context.rebuilding:
         load_twin(state, operation.successor_id)
     ended = replace(twin, retired=True, successor_id=operation.successor_id)
     return store_update(state, ended, context, EventKind.TWIN_RETIRED)
@@ -343,7 +343,7 @@ def _require_public(state: StateDraft, guard: Guard, change: Change) -> None:
     An erased one yields to those who administer the path, or any writer could take a name for good.
     """
     twin_id, path = guard.twin.twin_id, change.rule_path
-    if guard.replayed or guard.twin.version == 0 or tallies.content_count(state, twin_id) == 0:
+    if guard.rebuilding or guard.twin.version == 0 or tallies.content_count(state, twin_id) == 0:
         return
     if tallies.meets_content(state, twin_id, path, erased=False):
         detail = f"a private property lies at, above or below {guard.part(path)}"

@@ -16,7 +16,6 @@ from itertools import pairwise
 from typing import Final
 
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -25,6 +24,7 @@ from twinledger.ledger.names import PropertyPath, RelationshipName, Section, Twi
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft, decode_leaf, last_of_leaf
 from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.wire import optional
 from twinledger.twins import state_keys, tallies
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, in_force
 from twinledger.twins.change import store_update
@@ -110,15 +110,15 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
-    if not context.replayed:
+    if not context.rebuilding:
         _require_rights(guard, operation)
     model = _new_model(state, twin, operation.model)
     twin = replace(twin, model=model.id)
-    guard = Guard(twin, guard.access, guard.authors, replayed=guard.replayed)
+    guard = Guard(twin, guard.access, guard.authors, rebuilding=guard.rebuilding)
     try:
         count = change_properties(guard, operation, state, context)
         present = _conform_properties(state, twin, model, operation)
-        if not context.replayed:  # a reader may lack updates that were withheld from it
+        if not context.rebuilding:  # a reader may lack updates that were withheld from it
             if not count == present == len(operation.properties):
                 listed = f"{len(operation.properties):,} are listed, of which it has {present:,}"
                 raise _outdated(twin, f"has {count:,} properties; {listed}")

@@ -10,13 +10,13 @@ from typing import Any, Final
 
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
+from twinledger.ledger.wire import optional
 from twinledger.twins.access_rules import (
     WHOLE_TWIN,
     Effect,
@@ -213,7 +213,7 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
-    if not context.replayed and load_consortium(state).member(operation.new_owner) is None:
+    if not context.rebuilding and load_consortium(state).member(operation.new_owner) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, operation.new_owner)
     if operation.new_owner == twin.owner:
         raise LedgerError(Code.ALREADY_OWNER, f"{twin.twin_id} belongs to {twin.owner}")

@@ -12,9 +12,10 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations import evidence, governance, identities, nodes
-from twinledger.consortium.operations.kind import OperationKind, optional
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.wire import optional
 from twinledger.twins.operations import (
     commands,
     content,

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import RelationshipName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
+from twinledger.ledger.wire import optional
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.change import encoded_origin, store_update
@@ -54,7 +54,7 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
     source = load_active_twin(state, operation.source_id)
     guard = Guard.of(state, source, context)
     key = _check_relate(guard, operation)
-    target = None if context.replayed else load_active_twin(state, operation.target_id)
+    target = None if context.rebuilding else load_active_twin(state, operation.target_id)
     if state.get(key) is not None:
         detail = f"{operation.source_id} already has the {_label(operation)}"
         raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)

@@ -13,16 +13,16 @@ from operator import le
 from typing import Any, Final
 
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import PropertyPath, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
+from twinledger.ledger.wire import optional
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import chained_salt, encoded_origin, store_update
@@ -34,7 +34,6 @@ from twinledger.twins.records import SeriesSpan, TwinRecord
 from twinledger.twins.state_kinds import SERIES
 from twinledger.twins.totals import (
     CALENDAR_END_US,
-    HOUR_US,
     PeriodRecord,
     TotalsKey,
     chain_samples,

@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from twinledger.ledger.canonical import EPOCH, INT_MIN, Timestamp
+from twinledger.ledger.limits import SECOND_US, UNITS_US
 from twinledger.twins.rules.operands import WRONG_TYPES, Duration, Failure
 from twinledger.twins.rules.operators import (
     checked_double,
@@ -21,7 +22,6 @@ from twinledger.twins.rules.operators import (
     checked_timestamp,
 )
 
-_SECOND_US: Final = 1_000_000
 _MICROSECOND: Final = timedelta(microseconds=1)
 _BILLION: Final = 10**9
 _LONGEST_TEXT: Final = 40
@@ -34,15 +34,7 @@ _TIMESTAMP: Final = re.compile(
     r"(?:Z|([+-])([01]\d|2[0-3]):([0-5]\d))",
     re.ASCII,
 )
-_UNITS_NS: Final = {
-    "d": 86_400 * _BILLION,
-    "h": 3_600 * _BILLION,
-    "m": 60 * _BILLION,
-    "s": _BILLION,
-    "ms": 1_000_000,
-    "us": 1_000,
-    "ns": 1,
-}
+_UNITS_NS: Final = {unit: 1_000 * us for unit, us in UNITS_US.items()} | {"ns": 1}
 _DURATION: Final = re.compile(r"[+-]?(?:[0-9]+(?:\.[0-9]{1,9})?(?:ms|us|ns|[dhms])){1,4}")
 _DURATION_PART: Final = re.compile(r"([0-9]+)\.?([0-9]*)([a-z]+)")
 _BOOLS: Final = {
@@ -77,9 +69,9 @@ def to_int(value: object) -> object:
     if type(value) is str:
         return checked_int(int(value)) if _match(_INT, value) else _NO_NUMBER
     if type(value) is Timestamp:
-        return value.us // _SECOND_US
+        return value.us // SECOND_US
     if type(value) is Duration:
-        return abs(value.us) // _SECOND_US * (-1 if value.us < 0 else 1)
+        return abs(value.us) // SECOND_US * (-1 if value.us < 0 else 1)
     return value if type(value) is int else WRONG_TYPES
 
 
@@ -89,7 +81,7 @@ def to_double(value: object) -> object:
         return float(value)
     if type(value) is str:
         return checked_double(float(value)) if _match(_DOUBLE, value) else _NO_NUMBER
-    return value.us / _SECOND_US if type(value) is Duration else WRONG_TYPES
+    return value.us / SECOND_US if type(value) is Duration else WRONG_TYPES
 
 
 def to_string(value: object) -> object:
@@ -106,7 +98,7 @@ def _decoded(raw: bytes) -> object:
 
 
 def _fraction(us: int) -> str:
-    return f".{us % _SECOND_US:06}".rstrip("0").rstrip(".")
+    return f".{us % SECOND_US:06}".rstrip("0").rstrip(".")
 
 
 def _timestamp_text(time: Timestamp) -> object:
@@ -118,7 +110,7 @@ def _timestamp_text(time: Timestamp) -> object:
 
 def _duration_text(duration: Duration) -> str:
     us = abs(duration.us)
-    return f"{'-' if duration.us < 0 else ''}{us // _SECOND_US}{_fraction(us)}s"
+    return f"{'-' if duration.us < 0 else ''}{us // SECOND_US}{_fraction(us)}s"
 
 
 _WRITERS: Final[dict[type, Callable[..., object]]] = {
@@ -142,7 +134,7 @@ def to_bytes(value: object) -> object:
 def to_timestamp(value: object) -> object:
     """Converts seconds since 1970, or a text of RFC 3339, to a timestamp."""
     if type(value) is int:
-        return checked_timestamp(value * _SECOND_US)
+        return checked_timestamp(value * SECOND_US)
     if type(value) is not str:
         return value if type(value) is Timestamp else WRONG_TYPES
     if not (match := _match(_TIMESTAMP, value)):
@@ -153,7 +145,7 @@ def to_timestamp(value: object) -> object:
         local = datetime(year, month, day, hour, minute, second, int(fraction.ljust(6, "0")), UTC)
     except ValueError:
         return _NO_TIMESTAMP
-    offset_us = (int(hours) * 60 + int(minutes)) * 60 * _SECOND_US
+    offset_us = (int(hours) * 60 + int(minutes)) * 60 * SECOND_US
     local_us = (local - EPOCH) // _MICROSECOND
     return checked_timestamp(local_us + offset_us if sign == "-" else local_us - offset_us)
 

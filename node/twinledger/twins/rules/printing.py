@@ -12,21 +12,13 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.names import RULE_NAME, SEGMENT
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition
 from twinledger.v1.value_pb2 import Value
 
-UNITS_US: Final = {
-    "d": DAY_US,
-    "h": 3_600_000_000,
-    "m": 60_000_000,
-    "s": 1_000_000,
-    "ms": 1_000,
-    "us": 1,
-}
 SECTIONS: Final = ("reported", "desired", "telemetry")
 RESERVED: Final = frozenset({*SECTIONS, "true", "false", "null", "now"})
 """Words that never name a variable or a property, unless they stand between backticks."""

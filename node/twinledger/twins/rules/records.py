@@ -61,7 +61,7 @@ class RuleHead:
 
 
 @dataclass(frozen=True, slots=True)
-class RuleVersion:
+class VersionRecord:
     """One version of a rule.
 
     Attributes:
@@ -74,11 +74,13 @@ class RuleVersion:
     offered_to: tuple[str, ...] | None
 
     @staticmethod
-    def decode(raw: bytes) -> RuleVersion:
+    def decode(raw: bytes) -> VersionRecord:
         """Reads the record in the state, or raises DATA_DAMAGED."""
         creates, members, origin, scope, tree = split_leaf(_VERSION, raw)
         offered_to = _member_names(members) if creates else None
-        return RuleVersion(definition_from_canonical(scope, tree), Origin.read(origin), offered_to)
+        return VersionRecord(
+            definition_from_canonical(scope, tree), Origin.read(origin), offered_to
+        )
 
 
 def _member_names(members: list[object]) -> tuple[str, ...]:
@@ -119,7 +121,7 @@ def rule_key(rule: str) -> bytes:
 
 
 def version_key(name: str) -> bytes:
-    """Returns the state key of a `RuleVersion`, given a name like ``acme/service@2``."""
+    """Returns the state key of a `VersionRecord`, given a name like ``acme/service@2``."""
     return VERSIONS + name.encode()
 
 
@@ -158,7 +160,7 @@ def scope_of_version(raw: bytes) -> str:
 
 
 def offer_of_version(raw: bytes) -> tuple[str, ...] | None:
-    """Returns `RuleVersion.offered_to` from the record of a version, or raises DATA_DAMAGED."""
+    """Returns `VersionRecord.offered_to` from the record of a version, or raises DATA_DAMAGED."""
     if not take_out_of_leaf(_VERSION, raw, 0)[0]:
         return None
     return _member_names(take_out_of_leaf(_VERSION, raw, 1)[0])

@@ -19,8 +19,7 @@ from twinledger.client.connection import ledger_time
 from twinledger.client.sending.recording import operations_of, pack
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.execution.prepare import prepare
-from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
-from twinledger.twins.totals import HOUR_US
+from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
 
 SMALL = replace(DEFAULT_LIMITS, max_transaction_bytes=RANGES["max_transaction_bytes"][0])
 

@@ -10,9 +10,8 @@ import pytest
 
 from tests.unit.client.recording.recorded import EIGHT_US, counting
 from twinledger.client import Code, LedgerError, Samples, Timestamp, operations, samples
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
 from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.totals import HOUR_US
 
 EIGHT = datetime(2023, 11, 15, 8, tzinfo=UTC)
 

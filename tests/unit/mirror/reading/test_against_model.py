@@ -19,7 +19,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, origin_from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
@@ -28,7 +28,6 @@ from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filters import EVERY_TWIN, keys_of, parse_search
 from twinledger.mirror.reading.sql import rights, selecting, sorting
 from twinledger.queries.rebuilding import ByDeviceTime, Update
-from twinledger.twins.totals import HOUR_US
 
 SEARCHES = (
     *("flow>2", "flow>=2", "flow<2.5", "flow<=0", "flow=2.5", "flow!=2.5", "flow=on", 'flow="2"'),

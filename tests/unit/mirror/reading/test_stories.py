@@ -21,7 +21,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
@@ -40,7 +40,6 @@ from twinledger.mirror.reading.filters import parse_search
 from twinledger.mirror.reading.sql import sorting
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import operator_service_pb2
 from twinledger.v1.model_pb2 import LocalText
 

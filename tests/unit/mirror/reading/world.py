@@ -15,7 +15,7 @@ from twinledger.client import operations
 from twinledger.client.records.twins import origin_from_message
 from twinledger.consortium.identities import find_identity
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, WIDEST_LIMITS
+from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.roles import Role
 from twinledger.mirror.reading.filters import Condition, Filter, keys_of
@@ -26,7 +26,6 @@ from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_kinds import leaf_records, twin_content
-from twinledger.twins.totals import HOUR_US
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation

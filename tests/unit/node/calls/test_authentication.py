@@ -16,9 +16,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.ledger.roles import Role
-from twinledger.node.calls.authentication import Authenticator, Caller
+from twinledger.node.calls.authentication import Authenticator, Caller, Rates
 from twinledger.node.calls.methods import Audience
-from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
 
 METHOD = "/twinledger.v1.TwinService/GetTwin"

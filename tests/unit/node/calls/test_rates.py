@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import IdentityName
-from twinledger.node.calls import rates
-from twinledger.node.calls.rates import Rates
+from twinledger.node.calls import authentication
+from twinledger.node.calls.authentication import Rates
 
 PUMP, TANK = IdentityName("utility/pump"), IdentityName("utility/tank")
 
@@ -68,7 +68,7 @@ def test_a_changed_limit_holds_from_the_next_call_on():
 
 
 def test_only_so_many_buckets_are_kept(monkeypatch):
-    monkeypatch.setattr(rates, "_IDENTITIES_KEPT", 3)
+    monkeypatch.setattr(authentication, "_IDENTITIES_KEPT", 3)
     taken = Rates(Clock())
     for number in range(10):
         taken.take(IdentityName(f"utility/{number}"), 1, 10)

@@ -113,7 +113,7 @@ def test_whatever_a_request_is_full_of_few_parts_are_parsed(method: MethodDescri
     ids=["a number without end", "a part beyond the end", "no wire type", "an endless length"],
 )
 def test_a_request_whose_fields_cannot_be_counted_is_not_parsed(garbage: bytes) -> None:
-    requests = request_type(METHODS["LedgerService.SubmitBatch"])
+    requests = request_type(METHODS["LedgerService.SubmitStream"])
     with refused(Code.MALFORMED):
         requests.parse(garbage * UNCOUNTED_BYTES)
 
@@ -121,10 +121,9 @@ def test_a_request_whose_fields_cannot_be_counted_is_not_parsed(garbage: bytes) 
 @pytest.mark.parametrize("count", [1, MAX_BATCH])
 def test_the_largest_transaction_and_the_longest_batch_are_taken(count: int) -> None:
     raws = [bytes(RANGES["max_transaction_bytes"][1] // count)] * count
-    for name in ("SubmitBatch", "SubmitStream"):
-        request = ledger_service_pb2.SubmitBatchRequest(transactions=raws)
-        parsed = request_type(METHODS[f"LedgerService.{name}"]).parse(request.SerializeToString())
-        assert len(parsed.transactions) == count  # type: ignore[attr-defined]
+    request = ledger_service_pb2.SubmitStreamRequest(transactions=raws)
+    parsed = request_type(METHODS["LedgerService.SubmitStream"]).parse(request.SerializeToString())
+    assert len(parsed.transactions) == count  # type: ignore[attr-defined]
     one = ledger_service_pb2.SubmitRequest(transaction=raws[0]).SerializeToString()
     request_type(METHODS["LedgerService.Submit"]).parse(one)
 

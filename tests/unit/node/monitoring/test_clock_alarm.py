@@ -1,6 +1,6 @@
 """A leader that backdates its blocks is detected, and a node that only catches up has no alarm."""
 
-from twinledger.node.monitoring.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.leader_watch import ClockAlarm
 
 LED = (1, "leader")
 DAY, HOUR, MAX_LAG = 86_400, 3_600, 10

@@ -10,9 +10,13 @@ import pytest
 from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.consensus import Configuration, Heartbeat, Index, NodeId, Term
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.monitoring.clock_alarm import ClockAlarm
-from twinledger.node.monitoring.leader_calls import LeaderCalls, enough
-from twinledger.node.monitoring.leader_watch import LeaderWatch, RepeatAlarm
+from twinledger.node.monitoring.leader_watch import (
+    ClockAlarm,
+    LeaderCalls,
+    LeaderWatch,
+    RepeatAlarm,
+    enough,
+)
 from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.ordering.pool import Pending
 from twinledger.node.ordering.replica import Withheld

@@ -22,8 +22,8 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
-from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.proposer import Pace
 
 
 def failing(*_: object) -> Event:

@@ -10,8 +10,8 @@ import pytest
 from tests.unit.client.looped import looped, until
 from tests.unit.node.ordering.test_proposer import Leader
 from tests.unit.node.ordering.test_submission import CALLER, world
-from twinledger.node.ordering import burst as bursts
-from twinledger.node.ordering.burst import WAITS_MAX, Burst
+from twinledger.node.ordering import proposer as bursts
+from twinledger.node.ordering.proposer import WAITS_MAX, Burst
 
 
 class Timers(list[Callable[[], None]]):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.node.ordering.pace import Pace
+from twinledger.node.ordering.proposer import Pace
 
 FIXED_S = 0.004
 """What every block takes, however small."""

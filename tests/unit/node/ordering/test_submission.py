@@ -23,9 +23,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, TransactionId, sign
 from twinledger.node.ordering import submission as admission
-from twinledger.node.ordering.locating import Locating
 from twinledger.node.ordering.preparation import Preparation
-from twinledger.node.ordering.submission import Expired, Submission, Waiting
+from twinledger.node.ordering.submission import Expired, Locating, Submission, Waiting
 from twinledger.node.ordering.turns import Account
 from twinledger.storage.chain.records import Location
 

@@ -22,7 +22,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.node.calls.intake import CallSender
-from twinledger.node.ordering import locating, preparation
+from twinledger.node.ordering import preparation, submission
 from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -60,16 +60,21 @@ class Node:
 
     async def batch(self, count: int) -> Counter[str]:
         """Returns the error codes of a batch; an empty one for each accepted transaction."""
-        request = pb.SubmitBatchRequest(
-            transactions=self.transactions(count), wait_for=pb.WAIT_FOR_NONE
-        )
-        response = await self.service.submit_batch(request, caller())
-        return Counter(result.error.code for result in response.results)
+        results = await self.results(self.transactions(count), caller())
+        return Counter(result.error.code for result in results)
 
-    def stream(self, messages: list[list[bytes]], by: Any) -> Any:
+    async def results(
+        self, raws: list[bytes], by: Any, wait_for: Any = pb.WAIT_FOR_NONE
+    ) -> list[pb.SubmitResult]:
+        """Returns the results of a stream of one message, in the order of its transactions."""
+        async with self.stream([raws], by, wait_for) as responses:
+            results = [result async for response in responses for result in response.results]
+        return sorted(results, key=lambda result: result.sequence)
+
+    def stream(self, messages: list[list[bytes]], by: Any, wait_for: Any = pb.WAIT_FOR_NONE) -> Any:
         async def requests() -> AsyncIterator[pb.SubmitStreamRequest]:
             for raws in messages:
-                yield pb.SubmitStreamRequest(transactions=raws, wait_for=pb.WAIT_FOR_NONE)
+                yield pb.SubmitStreamRequest(transactions=raws, wait_for=wait_for)
                 await asyncio.sleep(0)
 
         return aclosing(cast("Any", self.service.submit_stream(requests(), by)))
@@ -138,7 +143,7 @@ async def test_one_turn_of_the_loop_admits_one_batch_however_many_wait(
     """Four streams made turns of 0.3 s, and the overloaded leader was replaced."""
     node = start()
     threads = node.here.submission.preparation.executor = Waiting()
-    monkeypatch.setattr(locating, "MAX_INLINE", 5)  # or the threads would space them by chance
+    monkeypatch.setattr(submission, "LOCATED_INLINE", 5)  # or threads would space them by chance
     batches = asyncio.gather(*(node.batch(5) for _ in range(4)))
     await asyncio.sleep(0)
     threads.work()
@@ -207,12 +212,10 @@ async def test_pending_transactions_that_get_no_room_wait_for_no_admission(
     """Nothing would bound them, and they would keep those that do hold room from freeing it."""
     node = start()
     raws = node.transactions(SHARE)
-    request = pb.SubmitBatchRequest(transactions=raws, wait_for=pb.WAIT_FOR_NONE)
-    first = await node.service.submit_batch(request, caller())
+    first = await node.results(raws, caller())
     node.service.submission = cast("Any", SimpleNamespace(pool=node.pool, feed=node.here.node.feed))
-    assert await node.service.submit_batch(request, caller()) == first
-    request.wait_for = pb.WAIT_FOR_COMMITTED
-    waiting = asyncio.create_task(node.service.submit_batch(request, caller()))
+    assert await node.results(raws, caller()) == first
+    waiting = asyncio.create_task(node.results(raws, caller(), pb.WAIT_FOR_COMMITTED))
     await until(lambda: node.here.node.feed.awaited == SHARE)
     waiting.cancel()
 
@@ -226,9 +229,7 @@ async def test_the_many_batches_of_one_party_do_not_stand_before_that_of_another
 
     async def junk(party: str, number: int) -> None:
         raws = [f"{party} {number} {each}".encode() for each in range(3)]
-        await node.service.submit_batch(
-            pb.SubmitBatchRequest(transactions=raws), caller(party, party)
-        )
+        await node.results(raws, caller(party, party))
         done.append(party)
 
     batches = asyncio.gather(*(junk("greedy", number) for number in range(8)), junk("other", 0))

@@ -5,7 +5,7 @@ from pathlib import Path
 from scripts.benchmark.chain import Chain
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.keys import SigningKey
-from twinledger.storage.chain.newest import RECORDS_MAX, NewestState
+from twinledger.storage.chain.store import RECORDS_MAX, NewestState
 
 
 class Stored(dict[bytes, bytes]):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.storage.executing import Node
-from twinledger.storage.chain.parent_state import ParentState
+from twinledger.storage.chain.store import ParentState
 from twinledger.storage.disk.failure import OutOfFiles
 
 

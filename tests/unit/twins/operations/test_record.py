@@ -13,7 +13,7 @@ from tests.unit.twins import content
 from tests.unit.twins.models.build import array, enum, model, prop, telemetry
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
+from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
@@ -21,7 +21,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
 from twinledger.twins.state_kinds import kind_of
-from twinledger.twins.totals import CALENDAR_END_US, HOUR_US, Period, PeriodRecord, periods_at
+from twinledger.twins.totals import CALENDAR_END_US, Period, PeriodRecord, periods_at
 from twinledger.v1.model_pb2 import RegisterModel
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch

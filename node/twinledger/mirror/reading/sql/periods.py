@@ -10,14 +10,13 @@ from typing import Final, NamedTuple, Self
 from sqlalchemy import and_, func
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.telemetry import SAMPLE_MAGNITUDE_MAX
-from twinledger.twins.totals import HOUR_US
 
 _TOTALS: Final = (("day", DAY_US), ("hour", HOUR_US))
 
