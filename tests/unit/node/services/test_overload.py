@@ -145,7 +145,7 @@ async def test_one_turn_of_the_loop_admits_one_batch_however_many_wait(
     threads = node.here.submission.preparation.executor = Waiting()
     monkeypatch.setattr(submission, "LOCATED_INLINE", 5)  # or threads would space them by chance
     batches = asyncio.gather(*(node.batch(5) for _ in range(4)))
-    await asyncio.sleep(0)
+    await until(lambda: len(threads.given) == 4)
     threads.work()
     pending = set[int]()
     while not batches.done():
@@ -233,7 +233,7 @@ async def test_the_many_batches_of_one_party_do_not_stand_before_that_of_another
         done.append(party)
 
     batches = asyncio.gather(*(junk("greedy", number) for number in range(8)), junk("other", 0))
-    await asyncio.sleep(0)
+    await until(lambda: len(threads.given) == 9)
     threads.work()
     await batches
     assert done.index("other") <= 2
