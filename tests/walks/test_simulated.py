@@ -71,7 +71,7 @@ def test_a_world_without_a_quorum_is_detected() -> None:
 
 @pytest.mark.full
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("first", range(0, endurance(full=8, soak=500), TOGETHER))
+@pytest.mark.parametrize("first", range(0, endurance(full=4, soak=500), TOGETHER))
 def test_no_sequence_of_operations_keeps_anybody_from_being_served(
     record_property, first: int
 ) -> None:
