@@ -41,10 +41,10 @@ class Forker:
         self._process: subprocess.Popen[str] | None = None
         self._lock = threading.Lock()
 
-    def start_detached(self, arguments: Sequence[str], log: Path) -> int:
+    def start_detached(self, arguments: Sequence[str], log: Path, cwd: Path | None = None) -> int:
         """Does what the devnet's function of this name does, by a fork for an ordinary node."""
-        if tuple(arguments[: len(PROGRAM)]) != PROGRAM:
-            return start_detached(arguments, log)
+        if cwd or tuple(arguments[: len(PROGRAM)]) != PROGRAM:
+            return start_detached(arguments, log, cwd)
         log.touch()
         environment = child_environment()
         with self._lock:
