@@ -1,9 +1,10 @@
 """The work of `tx submit` and `tx sign`: read lines of JSON, submit them, report each outcome."""
 
+import asyncio
 import sys
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Self
+from typing import Final, Self
 
 import click
 from rich.console import Console
@@ -44,6 +45,10 @@ from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger import json_form, names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.untrusted import excerpt
+from twinledger.v1.operation_pb2 import UpdateTwin
+
+_GROUP: Final = 32
+"""How many lines are read ahead, and how many twins are looked up at once."""
 
 
 class Report:
@@ -152,26 +157,54 @@ class _Screening:
         self._ledger = ledger
         self._private: dict[str, list[str]] = {}
 
+    async def look_up(self, transactions: Iterable[Sequence[Operation]]) -> None:
+        """Learns the private properties of the twins that these update, several twins at a time."""
+        if len(self._private) >= TWINS_MAX:
+            self._private.clear()
+        changed = {update.twin_id for each in transactions for update in _updates(each)}
+        unknown = [twin_id for twin_id in changed if twin_id not in self._private]
+        for start in range(0, len(unknown), _GROUP):
+            lookups = map(self._look_up, unknown[start : start + _GROUP])
+            for result in await asyncio.gather(*lookups, return_exceptions=True):
+                if result is not None:
+                    raise result
+
+    async def _look_up(self, twin_id: str) -> None:
+        try:
+            names.twin_id(twin_id)
+        except LedgerError:
+            self._private[twin_id] = []  # no node accepts the line, and that is its outcome
+        else:
+            self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
+
     async def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
         """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property."""
-        for update in (each.update_twin for each in transaction if each.update_twin.changes):
-            private = await self._private_paths(update.twin_id)
+        await self.look_up([transaction])
+        for update in _updates(transaction):
             for path in map(path_of, update.changes):
-                if any(overlap(path, each) for each in private):
+                if any(overlap(path, each) for each in self._private[update.twin_id]):
                     line = f"line {line_number}" if line_number else "it"
                     detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
-    async def _private_paths(self, twin_id: str) -> list[str]:
-        if twin_id not in self._private:
-            if len(self._private) >= TWINS_MAX:
-                self._private.clear()
-            try:
-                names.twin_id(twin_id)
-            except LedgerError:
-                return []  # no node accepts such a line, and the refusal is its outcome
-            self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
-        return self._private[twin_id]
+
+def _updates(transaction: Sequence[Operation]) -> list[UpdateTwin]:
+    return [each.update_twin for each in transaction if each.update_twin.changes]
+
+
+def _groups(lines: Iterable[bytes], size: int) -> Iterator[dict[int, list[Operation]]]:
+    """Yields transactions by line number, `size` at a time; then raises for an invalid line."""
+    group = {}
+    try:
+        for number, transaction in _transactions(lines):
+            group[number] = transaction
+            if len(group) == size:
+                yield group
+                group = {}
+    except LedgerError:
+        yield group
+        raise
+    yield group
 
 
 async def submit_lines(
@@ -186,10 +219,12 @@ async def submit_lines(
     screening = _Screening(ledger)
 
     async def transactions() -> AsyncIterator[Sequence[Operation]]:
-        for number, transaction in _transactions(lines):
-            await screening.check(transaction, number)
-            report.add_sent(number, transaction)
-            yield transaction
+        for group in _groups(lines, min(window, _GROUP)):
+            await screening.look_up(group.values())
+            for number, transaction in group.items():
+                await screening.check(transaction, number)
+                report.add_sent(number, transaction)
+                yield transaction
 
     async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
         report.add_outcome(outcome)
