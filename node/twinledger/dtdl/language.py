@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, auto
+from functools import partial
 from typing import Final
 
 from twinledger.dtdl.units import UNIT_KINDS, units_by_type
@@ -107,15 +108,43 @@ class Key:
 TOP_LEVEL: Final = Key(classes=("Interface",), needs_id=True)
 
 
+def _by_version(version: int, in_2: int, in_3: int = _ANY_NUMBER) -> int:
+    return in_2 if version == V2 else in_3
+
+
+def _part(class_name: str, count_min: int) -> Key:
+    return Key(classes=(class_name,), count_min=count_min, inferred=True)
+
+
+def _complex_schemas(
+    version: int, entity: dict[str, Key], named: dict[str, Key], schema: Key
+) -> dict[str, dict[str, Key]]:
+    """Returns the keys of the complex schemas, and of those parts that have no free schema."""
+    by_version = partial(_by_version, version)
+    listed = Key(count_min=by_version(1, 0), unique=("name",), inferred=True)
+    return {
+        "Array": entity | {"elementSchema": schema},
+        "Enum": entity
+        | {
+            "valueSchema": Key(count_min=1, terms=("integer", "string")),
+            "enumValues": replace(
+                listed,
+                count_max=by_version(100),
+                classes=("EnumValue",),
+                unique=("name", "enumValue"),
+            ),
+        },
+        "Map": entity | {"mapKey": _part("MapKey", 1), "mapValue": _part("MapValue", 1)},
+        "Object": entity
+        | {"fields": replace(listed, count_max=by_version(30), classes=("Field",))},
+        "EnumValue": named | {"enumValue": Key(Form.INTEGER_OR_TEXT, count_min=1)},
+        "MapKey": named | {"schema": Key(count_min=1, terms=("string",))},
+    }
+
+
 def _classes(version: int) -> dict[str, dict[str, Key]]:
     """Returns the keys of each class."""
-
-    def by_version(in_2: int, in_3: int = _ANY_NUMBER) -> int:
-        return in_2 if version == V2 else in_3
-
-    def part(class_name: str, count_min: int) -> Key:
-        return Key(classes=(class_name,), count_min=count_min, inferred=True)
-
+    by_version = partial(_by_version, version)
     entity = {
         "comment": Key(Form.TEXT, high=512),
         "description": Key(Form.LABEL, high=512),
@@ -126,7 +155,6 @@ def _classes(version: int) -> dict[str, dict[str, Key]]:
     typed = named | {"schema": schema}
     interface = replace(TOP_LEVEL, takes_older=True)
     contents = Key(count_max=by_version(300), classes=_CONTENTS, unique=("name",), takes_older=True)
-    listed = Key(count_min=by_version(1, 0), unique=("name",), inferred=True)
     request, response = ("CommandRequest", "CommandResponse")
     if version == V2:
         request = response = "CommandPayload"
@@ -142,8 +170,8 @@ def _classes(version: int) -> dict[str, dict[str, Key]]:
         "Component": named | {"schema": replace(interface, count_min=1)},
         "Command": named
         | {
-            "request": part(request, 0),
-            "response": part(response, 0),
+            "request": _part(request, 0),
+            "response": _part(response, 0),
             "commandType": Key(terms=_COMMAND_TYPES),
         },
         "Relationship": named
@@ -154,22 +182,7 @@ def _classes(version: int) -> dict[str, dict[str, Key]]:
             "properties": replace(contents, classes=("Property",)),
             "writable": Key(Form.BOOLEAN),
         },
-        "Array": entity | {"elementSchema": schema},
-        "Enum": entity
-        | {
-            "valueSchema": Key(count_min=1, terms=("integer", "string")),
-            "enumValues": replace(
-                listed,
-                count_max=by_version(100),
-                classes=("EnumValue",),
-                unique=("name", "enumValue"),
-            ),
-        },
-        "Map": entity | {"mapKey": part("MapKey", 1), "mapValue": part("MapValue", 1)},
-        "Object": entity
-        | {"fields": replace(listed, count_max=by_version(30), classes=("Field",))},
-        "EnumValue": named | {"enumValue": Key(Form.INTEGER_OR_TEXT, count_min=1)},
-        "MapKey": named | {"schema": Key(count_min=1, terms=("string",))},
+        **_complex_schemas(version, entity, named, schema),
         **dict.fromkeys(("MapValue", "Field", request, response), typed),
     }
 

@@ -186,21 +186,8 @@ def _require_content_apart(configuration: Configuration, path: Path) -> None:
 
 
 def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configuration:
-    node = configuration.node.model_copy(
-        update={
-            "data_dir": folder / configuration.node.data_dir,
-            "genesis": folder / configuration.node.genesis,
-            "join": folder / configuration.node.join if configuration.node.join else None,
-            "recovery": folder / configuration.node.recovery
-            if configuration.node.recovery
-            else None,
-        }
-    )
-    keys = KeysSection(folder=folder / configuration.keys.folder)
-    content = configuration.content.model_copy(
-        update={
-            "folder": folder / configuration.content.folder,
-            "keys_folder": folder / configuration.content.keys_folder,
-        }
-    )
-    return configuration.model_copy(update={"node": node, "keys": keys, "content": content})
+    sections = {}
+    for name, section in configuration:
+        paths = {key: folder / value for key, value in section if isinstance(value, Path)}
+        sections[name] = section.model_copy(update=paths)
+    return configuration.model_copy(update=sections)

@@ -323,13 +323,8 @@ def _answer_one(
     async def answer(requests: Requests, context: Context) -> bytes:
         try:
             return await handle(requests, context)
-        except LedgerError as error:
-            refused = _detached(error)  # keeps no reference to the request
-        except OutOfFiles as failure:
-            refused = _overloaded(name, failure)
-        except Exception:
-            logger.exception("a call failed", extra={"call": name})
-            refused = LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
+        except Exception as error:  # noqa: BLE001 - every failure gets an answer
+            refused = _refusal(name, error)
         return await entrance.refuse(refused, context)
 
     return answer
@@ -389,37 +384,31 @@ def _answer_stream(
                             yield part
                         finally:
                             release()
-        except LedgerError as error:
-            refused = _detached(error)
-        except OutOfFiles as failure:
-            refused = _overloaded(name, failure)
         except grpc.aio.BaseError as error:
             # The client went away or this server is stopping: nobody is left to answer.
             logger.debug("a stream ended", extra={"call": name, "reason": repr(error)})
-        except Exception:
-            logger.exception("a call failed", extra={"call": name})
-            refused = LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
+        except Exception as error:  # noqa: BLE001 - every failure gets an answer
+            refused = _refusal(name, error)
         if refused is not None:
             await entrance.refuse(refused, context, submissions.read if submissions else None)
 
     return answer
 
 
-def _overloaded(name: str, failure: OutOfFiles) -> LedgerError:
-    """Returns the error for a call that needed a file when no more could be opened."""
-    logger.warning(
-        "a call failed: out of file descriptors", extra={"call": name, "reason": str(failure)}
-    )
-    return LedgerError(Code.OVERLOADED, "no more files can be opened", _RETRY_AFTER_US)
+def _refusal(name: str, error: Exception) -> LedgerError:
+    """Returns the error with which a call that failed is answered, and logs an unexpected one.
 
-
-def _detached(error: LedgerError) -> LedgerError:
-    """Returns a copy of an error without its traceback and cause.
-
-    gRPC keeps an aborted call until the next garbage collection, and the traceback would keep its
-    request alive as long.
+    It has no traceback and no cause: gRPC keeps an aborted call until the next garbage collection,
+    and the traceback would keep its request alive as long.
     """
-    return LedgerError(error.code, error.detail, error.retry_after_us)
+    if isinstance(error, LedgerError):
+        return LedgerError(error.code, error.detail, error.retry_after_us)
+    if isinstance(error, OutOfFiles):
+        fields = {"call": name, "reason": str(error)}
+        logger.warning("a call failed: out of file descriptors", extra=fields)
+        return LedgerError(Code.OVERLOADED, "no more files can be opened", _RETRY_AFTER_US)
+    logger.error("a call failed", extra={"call": name}, exc_info=error)
+    return LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
 
 
 async def abort(

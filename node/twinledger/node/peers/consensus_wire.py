@@ -85,11 +85,16 @@ def _decode_proof(data: bytes) -> QuorumProof | None:
     return QuorumProof.decode(data) if data else None
 
 
-def _encode_answer(wire: ConsensusMessage, m: PreVoteResponse | VoteResponse) -> None:
-    answer = wire.vote_response if isinstance(m, VoteResponse) else wire.pre_vote_response
-    answer.granted = m.granted
-    answer.signature = m.signature
-    answer.SetInParent()
+def _copying(body: str, *fields: str) -> Callable[[ConsensusMessage, Message], None]:
+    """Returns the encoder of a message whose fields are the same in its body on the wire."""
+
+    def encode_fields(wire: ConsensusMessage, message: Message) -> None:
+        target = getattr(wire, body)
+        target.SetInParent()
+        for name in fields:
+            setattr(target, name, getattr(message, name))
+
+    return encode_fields
 
 
 def _encode_append(wire: ConsensusMessage, m: Append) -> None:
@@ -136,18 +141,6 @@ def _decode_append(
     )
 
 
-def _encode_accepted(wire: ConsensusMessage, m: AppendAccepted) -> None:
-    wire.append_accepted.index = m.index
-    wire.append_accepted.SetInParent()
-
-
-def _encode_rejected(wire: ConsensusMessage, m: AppendRejected) -> None:
-    wire.append_rejected.previous_index = m.previous_index
-    wire.append_rejected.hint_index = m.hint_index
-    wire.append_rejected.hint_term = m.hint_term
-    wire.append_rejected.SetInParent()
-
-
 def _encode_heartbeat(wire: ConsensusMessage, m: Heartbeat) -> None:
     wire.heartbeat.commit = m.commit
     wire.heartbeat.round = m.round
@@ -155,19 +148,9 @@ def _encode_heartbeat(wire: ConsensusMessage, m: Heartbeat) -> None:
     wire.heartbeat.SetInParent()
 
 
-def _encode_heartbeat_response(wire: ConsensusMessage, m: HeartbeatResponse) -> None:
-    wire.heartbeat_response.round = m.round
-    wire.heartbeat_response.SetInParent()
-
-
 def _encode_stale_term(wire: ConsensusMessage, m: StaleTerm) -> None:
     wire.stale_term.proof = _encode_proof(m.proof)
     wire.stale_term.SetInParent()
-
-
-def _encode_timeout_now(wire: ConsensusMessage, m: TimeoutNow) -> None:
-    wire.timeout_now.transfer_signature = m.transfer_signature
-    wire.timeout_now.SetInParent()
 
 
 def _encode_offer(wire: ConsensusMessage, m: SnapshotOffer) -> None:
@@ -189,38 +172,22 @@ def _decode_offer(
     return SnapshotOffer(sender, recipient, term, snapshot)
 
 
-def _encode_status(wire: ConsensusMessage, m: SnapshotStatus) -> None:
-    wire.snapshot_status.index = m.index
-    wire.snapshot_status.SetInParent()
-
-
-def _encode_read_request(wire: ConsensusMessage, m: ReadRequest) -> None:
-    wire.read_request.context = m.context
-    wire.read_request.SetInParent()
-
-
-def _encode_read_response(wire: ConsensusMessage, m: ReadResponse) -> None:
-    wire.read_response.context = m.context
-    wire.read_response.index = m.index
-    wire.read_response.SetInParent()
-
-
 _ENCODERS: Final[dict[type, Callable[..., None]]] = {
     PreVoteRequest: _encode_question,
     VoteRequest: _encode_question,
-    PreVoteResponse: _encode_answer,
-    VoteResponse: _encode_answer,
+    PreVoteResponse: _copying("pre_vote_response", "granted", "signature"),
+    VoteResponse: _copying("vote_response", "granted", "signature"),
     Append: _encode_append,
-    AppendAccepted: _encode_accepted,
-    AppendRejected: _encode_rejected,
+    AppendAccepted: _copying("append_accepted", "index"),
+    AppendRejected: _copying("append_rejected", "previous_index", "hint_index", "hint_term"),
     Heartbeat: _encode_heartbeat,
-    HeartbeatResponse: _encode_heartbeat_response,
+    HeartbeatResponse: _copying("heartbeat_response", "round"),
     StaleTerm: _encode_stale_term,
-    TimeoutNow: _encode_timeout_now,
+    TimeoutNow: _copying("timeout_now", "transfer_signature"),
     SnapshotOffer: _encode_offer,
-    SnapshotStatus: _encode_status,
-    ReadRequest: _encode_read_request,
-    ReadResponse: _encode_read_response,
+    SnapshotStatus: _copying("snapshot_status", "index"),
+    ReadRequest: _copying("read_request", "context"),
+    ReadResponse: _copying("read_response", "context", "index"),
 }
 
 _DECODERS: Final[dict[str, Callable[..., Message]]] = {

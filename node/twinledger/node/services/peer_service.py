@@ -287,17 +287,6 @@ class PeerService:
         A peer's reads run one at a time: the cost of a read is known only afterwards, and delays
         the next.
         """
-        async with self._reading[node]:
-            await self._turn(self.call_shares, node, _READ_COST_S)
-            return await self._read_now(node, make, *args, **kwargs)
-
-    async def _read_now(
-        self,
-        node: NodeId,
-        make: Callable[Arguments, google.protobuf.message.Message],
-        *args: Arguments.args,
-        **kwargs: Arguments.kwargs,
-    ) -> bytes:
         took_s = 0.0
 
         def read() -> bytes:
@@ -309,10 +298,12 @@ class PeerService:
             finally:
                 took_s = time.thread_time() - began_s
 
-        try:
-            return await self.readers.run(CallSender(node, node, lambda: None), read)
-        finally:
-            self.call_shares.take(node, took_s - _READ_COST_S)
+        async with self._reading[node]:
+            await self._turn(self.call_shares, node, _READ_COST_S)
+            try:
+                return await self.readers.run(CallSender(node, node, lambda: None), read)
+            finally:
+                self.call_shares.take(node, took_s - _READ_COST_S)
 
     async def refused(self, error: LedgerError, certificate: bytes | None) -> None:
         """Charges a peer for a refused call, and notes a fault if no honest node makes such calls.
