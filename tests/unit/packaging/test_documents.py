@@ -19,6 +19,32 @@ def test_every_link_to_a_file_leads_somewhere(page: Path) -> None:
     assert [link for link in links if not (page.parent / link).exists()] == []
 
 
+def anchors_of(page: Path) -> set[str]:
+    headings = re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def test_every_link_to_a_heading_leads_somewhere() -> None:
+    anchors = {page: anchors_of(page) for page in PAGES}
+    broken = [
+        f"{page.relative_to(ROOT)}: {file}#{anchor}"
+        for page in PAGES
+        for file, anchor in re.findall(r"\]\(([^)#:\s]*)#([^)\s]+)", page.read_text())
+        if anchor not in anchors.get((page.parent / (file or page.name)).resolve(), ())
+    ]
+    assert broken == []
+
+
+def test_every_page_says_in_its_first_paragraph_whom_it_is_for() -> None:
+    silent = [
+        str(page.relative_to(DOCS))
+        for page in DOCS.rglob("*.md")
+        if page.parent.name != "decisions"
+        and not re.search(r"(?:^\*?|[.?]\s)For ", page.read_text().split("\n\n")[1])
+    ]
+    assert silent == []
+
+
 BY_NAME = re.compile(
     r"\b(?:(?:pip3?|pipx|uv|poetry)(?: tool)? (?:install|add|run|download)|uvx)\b[^`\n#]*?"
     r"[\s'\"]twinledger(?![\w/-])"
