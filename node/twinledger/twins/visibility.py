@@ -7,7 +7,6 @@ from typing import Generic, TypeVar
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.state import StateView
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import (
@@ -179,12 +178,12 @@ class Visibility(Generic[State_co]):
         return self._access[twin_id]
 
 
-def sees_detail(reader: IdentityRecord, refusal: Refusal) -> bool:
-    """Returns whether an identity may read the detail of a refusal.
+def sees_detail(reader: IdentityRecord, author: str) -> bool:
+    """Returns whether an identity may read why a transaction of a first author was rejected.
 
     Having sent the transaction is not enough: anybody who has its bytes can send them again.
     """
-    return reader.identity == refusal.author or reader.role in READ_ALL
+    return reader.identity == author or reader.role in READ_ALL
 
 
 def _names_reader(text: str, reader: IdentityRecord) -> bool:

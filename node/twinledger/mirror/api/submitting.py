@@ -22,7 +22,6 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
-from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
 from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
@@ -31,6 +30,7 @@ from twinledger.mirror.api.schemas import schema_of
 from twinledger.mirror.reading.mirror import node_calls_per_second
 from twinledger.mirror.web.errors import ErrorBody, body_of, status_of
 from twinledger.proofs import signed_transactions
+from twinledger.twins.access import READ_ALL
 from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import transaction_pb2
 
@@ -99,7 +99,9 @@ async def post_transaction(
         try:
             status = await _send(mirror.follower.ledger, transaction, wait)
         except Rejected as error:
-            return await json_answer(_rejection(error, reader, author), HTTPStatus.CONFLICT)
+            receipt = _disclosed(error.receipt, reader, author)
+            rejection = Rejection(**body_of(rejected(receipt)), receipt=receipt)
+            return await json_answer(rejection, HTTPStatus.CONFLICT)
         except LedgerError as error:
             if status_of(error) is not HTTPStatus.UNAUTHORIZED:
                 raise
@@ -112,7 +114,7 @@ async def post_transaction(
             await asyncio.wait_for(
                 mirror.follower.wait_beyond(status.receipt.height - 1), _FOLLOWING_S
             )
-    return await json_answer(status)
+    return await json_answer(replace(status, receipt=_disclosed(status.receipt, reader, author)))
 
 
 def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
@@ -145,10 +147,14 @@ async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> T
     return TransactionStatus(transaction.id, stage, receipt)
 
 
-def _rejection(error: Rejected, reader: IdentityRecord, author: str) -> Rejection:
-    """Returns the error as the node would report it to the reader; the mirror is told more."""
-    receipt = error.receipt
-    refusal = Refusal(receipt.index, error.code, receipt.failed_operation, author)
-    if not sees_detail(reader, refusal):
-        receipt = replace(receipt, detail=None)
-    return Rejection(**body_of(rejected(receipt)), receipt=receipt)
+def _disclosed(
+    receipt: TransactionReceipt, reader: IdentityRecord, author: str
+) -> TransactionReceipt:
+    """Returns a receipt as the node would give it to the reader; the mirror is told more."""
+    if reader.role in READ_ALL:
+        return receipt
+    return replace(
+        receipt,
+        detail=receipt.detail if sees_detail(reader, author) else None,
+        firings=tuple(replace(each, detail="") for each in receipt.firings),
+    )

@@ -73,7 +73,7 @@ def receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Recei
         outcome=receipt.outcome,
         code=refusal.code if refusal else "",
         failed_operation=refusal.failed_operation if refusal else None,
-        detail=refusal.detail if refusal and sees_detail(reader, refusal) else "",
+        detail=refusal.detail if refusal and sees_detail(reader, refusal.author) else "",
         events=[
             block_pb2.ReceiptEvent(
                 kind=event.kind, subject=event.subject, version=event.version, effect=event.effect

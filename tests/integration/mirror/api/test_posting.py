@@ -5,10 +5,12 @@ from typing import Any
 import pytest
 import requests
 
-from tests.integration.mirror.api.rig import Rig
+from tests.integration.mirror.api.rig import Rig, restricted
+from tests.unit.execution.ruling import adopted
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
+from twinledger.rule_text import parse_rule
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 BYTES = "application/octet-stream"
@@ -88,3 +90,24 @@ def test_a_forged_transaction_never_reaches_the_node(rig: Rig, monkeypatch):
 def test_a_body_that_is_no_transaction_is_refused(rig: Rig, body: bytes, media: str, status: int):
     answer = post(rig, body, media=media)
     assert answer.status_code == status, answer.text
+
+
+def test_why_a_rule_failed_is_only_for_those_who_read_everything(rig: Rig):
+    device = rig.admit("s-blind")
+    rule = 'rule s-split for twin "s-vault" when asked == 1 then set share = 1 / reserve'
+    rig.write(
+        op.create_twin("s-vault"),
+        op.update_twin("s-vault", set={"reserve": 0}),
+        *restricted("s-vault", device),
+        *adopted(parse_rule(rule)),
+    )
+    signed = rig.ledger.sign(
+        op.update_twin("s-vault", set={"asked": 1}), authors=[rig.identities[device]]
+    )
+    for wait in ("committed", "none"):
+        (own,), (admins,) = (
+            post(rig, signed.raw, by, wait=wait).json()["receipt"]["firings"]
+            for by in (device, None)
+        )
+        assert (own["code"], own["detail"]) == ("RULE_ERROR", "")
+        assert "zero" in admins["detail"]
