@@ -71,6 +71,9 @@ GOAL_S: Final = 0.5
 _TWINS: Final = 2_500
 _COMMANDED: Final = 400
 """The twins that get requests: more than one block can transfer."""
+_HEAVY_BYTES: Final = 256_000
+_DELETED: Final = 88
+"""The values of that size that each transaction deletes, so that a third one still begins."""
 _FULL: Final = "full"
 """The twin with the maximum number of properties."""
 _LARGE: Final = "large"
@@ -109,6 +112,8 @@ class Attack:
     """Returns the operations of the n-th transaction."""
     authors: Authors = _alone
     refused: bool = False
+    at_most: int = DEFAULT_LIMITS.max_block_transactions
+    """The transactions that fit a block, if their work depends on the state."""
 
 
 def _twin(number: int) -> str:
@@ -439,6 +444,22 @@ def _twin_rules(chain: Chain) -> Iterator[Attack]:
     yield Attack("disable and accept a rule", lambda _: [disable, accept] * 10)
 
 
+def _large_values(chain: Chain) -> Iterator[Attack]:
+    """Yields the attack that deletes nearly all that one block may (``twins.change``)."""
+    for start in range(0, 3 * _DELETED, 4):  # four fill a block
+        values = [
+            [op.create_twin(f"heavy-{n}", set={"v": bytes(_HEAVY_BYTES)})]
+            for n in range(start, start + 4)
+        ]
+        _append(chain, [_signed(chain, each, [ADMIN], 0) for each in values])
+
+    def delete(number: int) -> Operation:
+        return op.update_twin(f"heavy-{number}", [op.delete_property("v")])
+
+    # Only three are executed: two nearly use up the block's work, and the third exceeds it.
+    yield Attack("delete large values", _many(delete, _DELETED), at_most=3)
+
+
 def _signing_key(name: str) -> SigningKey:
     return SigningKey.load(name.encode().ljust(32, b"~"))
 
@@ -537,7 +558,7 @@ def _full_block(chain: Chain, attack: Attack) -> list[bytes]:
     """Returns as many transactions as the limits allow in one block."""
     limits = DEFAULT_LIMITS
     transactions, size, work = list[bytes](), 0, 0
-    for number in range(limits.max_block_transactions):
+    for number in range(attack.at_most):
         operations, authors = attack.operations(number), attack.authors(number)
         raw = _signed(chain, operations, authors, number)
         size, work = size + len(raw), work + parse(raw, limits).work
@@ -591,7 +612,8 @@ def main() -> None:
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
         attacks = (*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain))
-        for attack in joined(attacks, _contents(chain), _commands(chain), _twin_rules(chain)):
+        later = (_contents(chain), _commands(chain), _twin_rules(chain), _large_values(chain))
+        for attack in joined(attacks, *later):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(
