@@ -15,8 +15,8 @@ from twinledger.twins.tree import leaf_salt
 
 _REPLACED_BYTES: Final = 2_048
 _REPLACED_WORK: Final = 16
-"""The cost of so many bytes. An operation's own work covers a smaller record, and the smallest
-budget covers the largest value, so every property can be deleted."""
+"""The cost of so many bytes. An operation's own work covers a smaller record. Every property can
+be deleted under the limits that allowed it to be written."""
 
 
 def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:
