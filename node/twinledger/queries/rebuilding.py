@@ -25,10 +25,17 @@ from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
-from twinledger.twins.records import Origin, TwinRecord, leaf_origin
+from twinledger.twins.records import Origin, TwinRecord
 from twinledger.twins.rules.deciding import transaction_budget
 from twinledger.twins.state_keys import twin_key
-from twinledger.twins.state_kinds import COMMAND, Readers, kind_of, leaf_position, twin_leaves
+from twinledger.twins.state_kinds import (
+    COMMAND,
+    Readers,
+    kind_of,
+    leaf_position,
+    record_origin,
+    twin_leaves,
+)
 from twinledger.twins.totals import TOTALS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.operation_pb2 import Operation
@@ -161,7 +168,8 @@ class ByDeviceTime:
         self._exists = True
         for key, raw in changes.items():
             # A migration converts a value without observing it anew: the origin stays.
-            if self._wins(key, time_us if raw is None else leaf_origin(raw).effective_time_us):
+            written_us = time_us if raw is None else record_origin(key, raw).effective_time_us
+            if self._wins(key, written_us):
                 _merge(self._records, {key: raw})
                 if raw is None and key.startswith(COMMAND.prefix):  # its number never recurs
                     del self._written_us[key]

@@ -22,7 +22,7 @@ from twinledger.ledger.names import (
     Section,
     TwinId,
 )
-from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
+from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf, take_out_of_leaf
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch
 
@@ -374,10 +374,9 @@ def relationship_origin(raw: bytes) -> Origin:
     return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
 
 
-def leaf_origin(raw: bytes) -> Origin:
-    """Returns the origin in the record of any of a twin's leaves, or raises DATA_DAMAGED."""
-    match decode_leaf(raw):
-        case {"origin": origin}:
-            return Origin.read(origin)
-        case _:
-            raise LedgerError(Code.DATA_DAMAGED, "the record of a twin's leaf")
+def leaf_origin(form: MapForm, raw: bytes) -> Origin:
+    """Returns the origin in the record of any of a twin's leaves, or raises DATA_DAMAGED.
+
+    The value is not decoded: it may be a list of many thousand items.
+    """
+    return Origin.read(take_out_of_leaf(form, raw, form.keys.index("origin"))[0])

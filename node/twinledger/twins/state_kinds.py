@@ -59,10 +59,12 @@ from twinledger.twins.records import (
     PROPERTY_FORM,
     RELATIONSHIP_FORM,
     SERIES_FORM,
+    Origin,
     Property,
     Relationship,
     Series,
     TwinRecord,
+    leaf_origin,
 )
 from twinledger.twins.rules import records as rules
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
@@ -412,6 +414,14 @@ def leaf_position(key: bytes, refusal: Code) -> LeafPosition | None:
     """
     kind = kind_of(key, refusal)
     return LeafPosition(*kind.position(key, refusal)) if isinstance(kind, TwinLeafKind) else None
+
+
+def record_origin(key: bytes, raw: bytes) -> Origin:
+    """Returns the origin of a twin's leaf, given its key in the state; or raises DATA_DAMAGED."""
+    kind = kind_of(key, Code.DATA_DAMAGED)
+    if not isinstance(kind, TwinLeafKind):
+        raise LedgerError(Code.DATA_DAMAGED, f"{_displayed(key)} is no leaf of a twin")
+    return leaf_origin(kind.form, raw)
 
 
 def leaf_record_key(position: LeafPosition, refusal: Code) -> bytes:

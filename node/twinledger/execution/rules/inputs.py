@@ -65,7 +65,7 @@ class Leaf:
         """Returns the time of the latest sample; of a property, when it was observed or written."""
         if self.form is SERIES_FORM:
             return SeriesSpan.decode(self.raw).latest_us
-        return leaf_origin(self.raw).effective_time_us
+        return leaf_origin(self.form, self.raw).effective_time_us
 
 
 @final

@@ -5,7 +5,7 @@ read waits behind at most one read of each other identity of its party and two o
 however many calls those have open.
 
 A read ends soon after its caller has left, or when it exceeds its limits. Every read of a chain
-snapshot calls `check_read` for that.
+snapshot calls `check_read` for that, and so must long work between two such reads.
 """
 
 import asyncio

@@ -10,6 +10,7 @@ from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
+from twinledger.node.calls.readers import check_read
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.access import READ_ALL
@@ -123,10 +124,17 @@ def summary_message(twin: TwinRecord) -> twin_service_pb2.Twin:
 
 
 def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twin_service_pb2.Twin:
-    """Renders a twin with some of its leaves, each given as its key and its record."""
+    """Renders a twin with some of its leaves, each given as its key and its record.
+
+    One leaf at a time, within the limits of the read: a byte of a record can be an item of a list,
+    so the leaves that a read may scan can take minutes and gigabytes to render.
+    """
     message = summary_message(twin)
-    for field, items in twin_content(twin.twin_id, leaves).items():
-        getattr(message, field).extend(map(_LEAF_MESSAGES[field], items))
+    for leaf in leaves:
+        check_read(0)
+        for field, items in twin_content(twin.twin_id, [leaf]).items():
+            for item in items:
+                getattr(message, field).append(_LEAF_MESSAGES[field](item))
     message.commands.sort(key=lambda each: each.number)
     return message
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.twins.records import leaf_origin
+from twinledger.twins.state_kinds import record_origin
 
 
 def check_kept(chain: ChainReader, height: int) -> None:
@@ -47,13 +47,13 @@ class PastLeaves:
     def get(self, key: bytes) -> bytes | None:
         """Returns the record at a key."""
         raw = self.chain.trees.value_at(key, self.height)
-        return raw if raw is not None and self._existed(raw) else None
+        return raw if raw is not None and self._existed(key, raw) else None
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields every key that begins with the prefix, with its record, ascending by bytes."""
         records = sorted(self.chain.trees.values_at(prefix, self.height).items())
-        return ((key, raw) for key, raw in records if self._existed(raw))
+        return ((key, raw) for key, raw in records if self._existed(key, raw))
 
-    def _existed(self, raw: bytes) -> bool:
+    def _existed(self, key: bytes, raw: bytes) -> bool:
         """Returns False for a leaf that a later block created: only its origin reveals that."""
-        return leaf_origin(raw).height <= self.height
+        return record_origin(key, raw).height <= self.height

@@ -14,7 +14,7 @@ from twinledger.ledger.state import Overlay
 from twinledger.twins import tallies
 from twinledger.twins.effects import RuleEffect
 from twinledger.twins.reading import relationships, twins
-from twinledger.twins.records import leaf_origin
+from twinledger.twins.records import PROPERTY_FORM, leaf_origin
 from twinledger.twins.state_kinds import kind_of
 
 ONCE = ["utility/rule@1 pump"]
@@ -141,7 +141,7 @@ def test_effects_follow_their_firing_and_name_the_rule_and_the_cause(chain: Chai
     assert [each.operation_index for each in chain.newest.updates] == [0, 2, 3, 4, 5, 6]
     assert reported(chain, order.twin_id) == {"reading": -5}
     assert [each.target_id for each in relationships(chain.state, order.twin_id)] == ["pump"]
-    origin = leaf_origin(chain.state.leaves[b"property/tank/desired/open"])
+    origin = leaf_origin(PROPERTY_FORM, chain.state.leaves[b"property/tank/desired/open"])
     assert (origin.authors, origin.observed_at_us) == (("utility/rule@1",), 77)
     assert origin.transaction_id == result.transaction_id
 

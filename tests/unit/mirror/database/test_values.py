@@ -18,7 +18,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.values import origin_of, sample_of, value_of
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.records import leaf_origin
+from twinledger.twins.records import PROPERTY_FORM, leaf_origin
 from twinledger.twins.totals import CALENDAR_END_US
 
 SQL = "'); DROP TABLE twins; -- %s ? <script>"
@@ -57,7 +57,9 @@ def test_every_value_comes_back_exactly_as_a_property_a_change_and_a_sample(mirr
     assert mirrored.rows("SELECT text FROM properties WHERE path = 'v00'") == [("a\ufffdb",)]
     with mirrored.database.reading(None) as connection:
         row = connection.execute(select(schema.properties).filter_by(path="v00")).one()
-    assert origin_of(row) == leaf_origin(mirrored.chain.state.get(b"property/odd/reported/v00"))
+    assert origin_of(row) == leaf_origin(
+        PROPERTY_FORM, mirrored.chain.state.get(b"property/odd/reported/v00")
+    )
 
 
 def test_a_time_outside_the_calendar_stays_in_the_table_and_is_null_in_the_view(mirrored):

@@ -12,11 +12,16 @@ from scripts.benchmark.chain import Chain
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.reading import new_readers, sender
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls import readers
 from twinledger.node.calls.readers import THREADS, ReadEnded, check_read
+from twinledger.node.services.rendering import twin_message
+from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.twins.reading import load_twin
+from twinledger.twins.state_kinds import leaf_records
 
 
 class Gate:
@@ -131,6 +136,38 @@ async def test_a_twin_too_large_to_prove_is_not_taken_for_a_damaged_one(
     assert prove()
     with refused(Code.ANSWER_TOO_LARGE, "more than 100 bytes"):
         await new_readers().run(sender(), prove)
+    chain.close()
+
+
+@looped
+async def test_the_limits_of_a_read_hold_while_leaves_that_were_scanned_are_rendered(
+    tmp_path: Path,
+) -> None:
+    chain, pump = Chain.create(tmp_path / "data"), TwinId("pump-0")
+    chain.grow(1, twins=1)
+    twin, leaves = (
+        load_twin(chain.stores.chain, pump),
+        [*leaf_records(chain.stores.chain.scan, pump)],
+    )
+    chain.close()
+
+    def render() -> object:
+        readers.take_at_most(-1)
+        return twin_message(twin, leaves)
+
+    with refused(Code.ANSWER_TOO_LARGE, "it takes more than"):
+        await new_readers().run(sender(), render)
+
+
+def test_the_leaves_of_a_height_are_selected_without_decoding_their_values(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    chain = Chain.create(tmp_path / "data")
+    chain.grow(1, twins=1)
+    ((key, raw),) = chain.stores.chain.scan(b"property/")
+    undecodable = raw.removesuffix(encode(0.0)) + b"\xff"
+    monkeypatch.setattr(chain.stores.chain.trees, "values_at", lambda *_: {key: undecodable})
+    assert [*PastLeaves(chain.stores.chain, 1).scan(b"property/")] == [(key, undecodable)]
     chain.close()
 
 
