@@ -180,7 +180,7 @@ def test_totals_verify_offline_after_pruning_and_one_wrong_sample_is_found(tmp_p
     assert "count 22695" in subprocess.check_output(independent, text=True)
 
     lines = READINGS.read_text().splitlines(keepends=True)
-    assert "NOT CHECKED: its 13755 samples with other dates" in user.check(january, lines).stdout
+    assert "NOT CHECKED: its 13,755 samples with other dates" in user.check(january, lines).stdout
     assert "NO_HOURLY_TOTALS" in user.check(everything, lines).stderr
     at = next(at for at, line in enumerate(lines) if line.startswith("2014-01-07 02:30"))
     before, line, after = lines[:at], lines[at], lines[at + 1 :]

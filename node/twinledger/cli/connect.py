@@ -145,4 +145,4 @@ def retry(config: Path, uncertain: bool) -> None:
     if wants_json():
         print_json({"count": count})
         return
-    click.echo(f"The connector will send {plural(count, 'reading', 'readings')} again.")
+    click.echo(f"The connector will send {plural(count, 'reading')} again.")

@@ -63,7 +63,7 @@ def check(paths: tuple[Path, ...]) -> None:
         _exit_with_problems(parsed.problems)
     print_answer(
         {"models": ids, "problems": []},
-        "\n".join([*ids, f"{plural(len(ids), 'model', 'models')}, no problems."]),
+        "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),
     )
 
 
@@ -73,7 +73,7 @@ def _exit_with_problems(problems: Sequence[Problem]) -> NoReturn:
         print_json({"models": [], "problems": list(problems)})
     else:
         more = "; there may be more" if len(problems) == PROBLEMS_MAX else ""
-        count = plural(len(problems), "problem", "problems")
+        count = plural(len(problems), "problem")
         click.echo("\n".join([*map(str, problems), f"{count}{more}."]))
     click.get_current_context().exit(1)
 
@@ -109,11 +109,11 @@ def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     for model_id in outcome.added:
         click.echo(model_id)
     if dry_run:
-        count = plural(len(outcome.added), "model", "models")
+        count = plural(len(outcome.added), "model")
         click.echo(f"Would register {count}. Nothing was changed.")
     elif outcome.added:
-        transactions = plural(len(outcome.receipts), "transaction", "transactions")
-        click.echo(f"Registered {plural(len(outcome.added), 'model', 'models')} in {transactions}.")
+        transactions = plural(len(outcome.receipts), "transaction")
+        click.echo(f"Registered {plural(len(outcome.added), 'model')} in {transactions}.")
     if outcome.unchanged or not outcome.added:
         unchanged = plural(len(outcome.unchanged), "model was", "models were")
         click.echo(f"{unchanged} registered already, with the same content.")

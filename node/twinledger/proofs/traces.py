@@ -83,7 +83,7 @@ def check_trace(proofs: Sequence[Proven]) -> Proven:
     if len(twins) != len(proofs):
         raise LedgerError(Code.PROOF_INVALID, "it has a twin twice, or one that nothing leads to")
     whole = (
-        f"This file proves {plural(len(twins), 'twin', 'twins')} whole after that block, and each"
+        f"This file proves {plural(len(twins), 'twin')} whole after that block, and each"
         " of their relationships leads to one of them."
     )
     statements = (*start.claim.statements, whole)

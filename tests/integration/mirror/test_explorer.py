@@ -31,6 +31,7 @@ from tests.integration.mirror.mirror_run import MirrorRun, submit
 from tests.user import User, until
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.explorer import words
 
 PAGES = {
@@ -163,7 +164,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
 def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     site, page, tmp_path, monkeypatch
 ):
-    midnight_us = site.depot.yesterday_us + words.DAY_US
+    midnight_us = site.depot.yesterday_us + DAY_US
     pinned = f"?period=custom&from={site.depot.yesterday_us}&to={midnight_us}"
     day_ends_soon = words.now_us() > midnight_us + 23 * depot.HOUR_US
     site.open(page, "/compare" + pinned if day_ends_soon else "/")

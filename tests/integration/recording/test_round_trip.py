@@ -172,18 +172,18 @@ def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, c
     lines[7] = lines[6]  # a sample that the machine reported twice
     assert "read as UTC" in world.run(*record, text="\n".join(lines[:7])).stdout
     resumed = world.run(*record, text="\n".join(["timestamp,value", *lines])).stdout
-    assert f"Recorded {count - 7} samples" in resumed
+    assert f"Recorded {count - 7:,} samples" in resumed
     assert "Skipped 7 samples" in resumed
     printed = world.run("samples", "machine", f"log-{count}").stdout
     assert printed.replace("T", " ").replace("Z", "").splitlines()[1:] == lines
-    assert world.run(*record, text=printed).stdout.startswith(f"Skipped {count} samples")
+    assert world.run(*record, text=printed).stdout.startswith(f"Skipped {count:,} samples")
 
 
 @pytest.mark.full
 @pytest.mark.skipif(not READINGS.exists(), reason="the machine's readings are not at hand")
 def test_the_file_of_a_real_machine_comes_back_exactly_and_in_order(world: World) -> None:
     recorded = world.run("record", "machine", "temperature", "--csv", str(READINGS))
-    assert "Recorded 22695 samples" in recorded.stdout
+    assert "Recorded 22,695 samples" in recorded.stdout
     printed = world.run("samples", "machine", "temperature").stdout
     lines = printed.replace("T", " ").replace("Z", "").splitlines()
     assert lines[1:] == READINGS.read_text().splitlines()[1:]

@@ -152,3 +152,18 @@ def test_sign_prints_a_valid_transaction_and_sends_nothing(talk: Run, node: Fake
     assert [each.update_twin.twin_id for each in operation_messages(signed.body)] == ["pump-7"]
     assert node.ledger.height == 0
     assert talk("tx", "sign", "-", text=UPDATE % 1 + UPDATE % 2).exit_code == 2
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "tx sign - --node=x",
+        "tx sign - --timeout=1",
+        "tx sign - --unverified",
+        "mirror run --unverified",
+    ],
+)
+def test_a_command_has_no_option_that_it_would_ignore(talk: Run, words: str) -> None:
+    done = talk(*words.split(), text=UPDATE % 1)
+    assert done.exit_code == 2
+    assert "No such option" in done.stderr

@@ -140,7 +140,7 @@ def test_a_file_counts_as_proven_only_once_it_was_checked(ledger: Ledger, tmp_pa
     assert any("--file" in each for each in proof.proven.not_proven)
     done = checked(proof, tmp_path, MANUAL, "--html", str(page))
     assert done.exit_code == 0, done.output
-    assert "exactly the 1048583 bytes of the file copy.pdf." in done.output
+    assert "exactly the 1,048,583 bytes of the file copy.pdf." in done.output
     assert "--file" not in done.output
     assert sha256(MANUAL).hexdigest() in page.read_text()
     assert "--file copy.pdf" in page.read_text()

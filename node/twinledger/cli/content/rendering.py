@@ -8,6 +8,7 @@ from typing import Final
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Code, OpenedContent, Operation, Phase, Progress
+from twinledger.proofs.wording.phrases import plural
 
 _UNREAD: Final = {
     Code.NOT_A_READER: "(private)",
@@ -32,7 +33,7 @@ def size_text(size: int) -> str:
     for unit, power in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
         if size >> power:
             return f"{size / 2**power:.1f} {unit}"
-    return "1 byte" if size == 1 else f"{size} bytes"
+    return plural(size, "byte")
 
 
 def unread_text(opened: OpenedContent | None) -> str | None:

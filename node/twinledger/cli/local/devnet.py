@@ -2,19 +2,19 @@
 
 import asyncio
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 import click
 from rich.console import Console
 from rich.live import Live
-from rich.table import Table
+from rich.text import Text
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_answer, print_json, print_table, spinner, wants_json
+from twinledger.cli.shell.output import print_answer, print_json, spinner, table_text, wants_json
 from twinledger.devnet.control import (
     READY_SECONDS,
     Devnet,
@@ -32,7 +32,6 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
-_LIVE_COLUMNS = ("node", "member", "role", "election", "height", "certified", "hash", "pool", "lag")
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -276,21 +275,24 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
 
 
 def _print(net: Devnet, views: list[NodeView]) -> None:
-    layout = net.layout
     if wants_json():
-        print_json(to_json(layout, views) | {"mirror": net.mirror.url()})
+        print_json(to_json(net.layout, views) | {"mirror": net.mirror.url()})
         return
-    click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")
+    click.echo(_status_text(net, views))
+    for note in _notes(views):
+        click.echo(note, err=True)
+
+
+def _status_text(net: Devnet, views: list[NodeView]) -> str:
+    layout = net.layout
     unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("ELECTION"))
     retired = [
         (node.name, node.member, net.process(node).pid, None, "retired", *unreported)
         for node in layout.retired
     ]
-    print_table(_COLUMNS, [*map(_row, views), *retired])
-    if url := net.mirror.url():
-        click.echo(f"Explorer: {url}")
-    for note in _notes(views):
-        click.echo(note, err=True)
+    table = table_text(_COLUMNS, [*map(_row, views), *retired])
+    explorer = f"\nExplorer: {url}" if (url := net.mirror.url()) else ""
+    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{explorer}"
 
 
 def _notes(views: list[NodeView]) -> Iterator[str]:
@@ -329,36 +331,6 @@ async def _follow(folder: Path, *, live: bool) -> None:
         while True:
             net, views = await Devnet.open(folder).look()
             update_folder(folder, views)
-            display.update(_live_table(views, net.mirror.url()), refresh=True)
+            text = f"{_status_text(net, views)}\nCtrl-C takes everything down."
+            display.update(Text(text), refresh=True)
             await asyncio.sleep(_REFRESH_SECONDS)
-
-
-def _live_table(views: Sequence[NodeView], explorer: str | None = None) -> Table:
-    """Returns the table of the nodes; lag is in blocks behind the highest applied height."""
-    title = f"twinledger devnet, explorer at {explorer}" if explorer else "twinledger devnet"
-    table = Table(title=title, caption="Ctrl-C takes everything down")
-    for column in _LIVE_COLUMNS:
-        table.add_column(column)
-    highest = max((view.status.applied_height for view in views if view.status), default=0)
-    for view in views:
-        table.add_row(*_live_row(view, highest))
-    return table
-
-
-def _live_row(view: NodeView, highest: int) -> tuple[str, ...]:
-    """Returns one node's row of the live table."""
-    status = view.status
-    if status is None:
-        state = "down" if view.pid is None else "silent"
-        return (view.entry.name, view.entry.member, state, *("-" * 6))
-    return (
-        view.entry.name,
-        view.entry.member,
-        str(status.role),
-        str(status.term),
-        str(status.applied_height),
-        "-" if status.certified_height is None else str(status.certified_height),
-        status.head.hex()[:12],
-        str(status.pool_transactions),
-        str(highest - status.applied_height),
-    )

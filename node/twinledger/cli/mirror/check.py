@@ -66,7 +66,7 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
     else:
         _print(checked, removed)
     if report.finding_count and not repair:
-        raise LedgerError(Code.MIRROR_DAMAGED, plural(report.finding_count, "finding", "findings"))
+        raise LedgerError(Code.MIRROR_DAMAGED, plural(report.finding_count, "finding"))
     if report.height is None and not repair:
         raise LedgerError(Code.MIRROR_NOT_READY, "only its history could be checked")
 

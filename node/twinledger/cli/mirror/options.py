@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, verified_connection_options
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
@@ -41,7 +41,7 @@ folder_option = click.option(
 def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
 
-    @connection_options
+    @verified_connection_options
     @folder_option
     @click.option(
         "--database",
@@ -66,8 +66,6 @@ def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def source_of(connection: Connection) -> Source:
     """Returns the ledger that a mirror follows; raises MIRROR_NOT_ALLOWED without an identity."""
     target, file = connection.target, connection.profile_file
-    if not connection.verify:
-        raise click.UsageError("a mirror always checks proofs, so it has no --unverified")
     if target.identity is None or file is None:
         raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
     given = click.get_current_context().get_parameter_source("timeout_seconds")

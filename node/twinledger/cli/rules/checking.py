@@ -93,7 +93,7 @@ def _print_checked(checked: Checked, file: Path) -> None:
         print_table(("VALUE", "TYPE"), checked.types)
         click.echo()
     print_rule_warnings(checked, file)
-    warnings = plural(len(checked.warnings), "warning", "warnings")
+    warnings = plural(len(checked.warnings), "warning")
     click.echo(f"No problems, {warnings}." if checked.warnings else "No problems.")
 
 
@@ -120,7 +120,7 @@ def exit_with_problems(problems: Sequence[Problem], file: Path) -> NoReturn:
     if wants_json():
         print_json({"problems": list(problems)})
     else:
-        count = plural(len(problems), "problem", "problems")
+        count = plural(len(problems), "problem")
         click.echo("\n".join([*(_with_excerpt(each, file) for each in problems), f"{count}."]))
     click.get_current_context().exit(1)
 

@@ -127,7 +127,7 @@ def _total(trial: Trial) -> str:
     verb, one, many = _TOTALS[trial.kind]
     total = f"It would have {verb} {phrases.plural(trial.count - trial.failures, one, many)}"
     if trial.failures:
-        total += f" and failed {phrases.plural(trial.failures, 'time', 'times')}"
+        total += f" and failed {phrases.plural(trial.failures, 'time')}"
     return total + ("." if trial.complete else ", in what could be replayed.")
 
 

@@ -206,8 +206,8 @@ async def _without_leader(ledger: Ledger) -> str:
     return ""
 
 
-def connection_options(command: Command) -> Callable[..., Any]:
-    """Adds `--devnet`, `--as`, `--profile`, `--node` and more; the command gets `connection`."""
+def target_options(command: Command) -> Callable[..., Any]:
+    """Adds `--devnet`, `--as` and `--profile`; the command gets `target`."""
 
     @click.option(
         "--devnet",
@@ -227,6 +227,22 @@ def connection_options(command: Command) -> Callable[..., Any]:
         help="Use the ledger, nodes and key that this file names. [environment:"
         " TWINLEDGER_PROFILE]",
     )
+    @functools.wraps(command)
+    def with_target(
+        *args: Any, devnet: Path | None, identity: str | None, profile: Path | None, **kwargs: Any
+    ) -> Any:
+        target = find_target(devnet, identity, profile)
+        if target.identity is not None:
+            remember_identity(target.identity.name)
+        return command(*args, target=target, **kwargs)
+
+    return with_target
+
+
+def verified_connection_options(command: Command) -> Callable[..., Any]:
+    """Adds the options of a target, `--node` and `--timeout`; the command gets `connection`."""
+
+    @target_options
     @click.option(
         "--node",
         "first_node",
@@ -242,29 +258,30 @@ def connection_options(command: Command) -> Callable[..., Any]:
         metavar="SECONDS",
         help="How long to wait for each answer.",
     )
+    @functools.wraps(command)
+    def with_connection(
+        *args: Any, target: Target, first_node: str | None, timeout_seconds: float, **kwargs: Any
+    ) -> Any:
+        connection = Connection(target, timeout_seconds, node=first_node)
+        return command(*args, connection=connection, **kwargs)
+
+    return with_connection
+
+
+def connection_options(command: Command) -> Callable[..., Any]:
+    """Adds the options of a connection with `--unverified`; the command gets `connection`."""
+
+    @verified_connection_options
     @click.option(
         "--unverified",
         is_flag=True,
         help="Take the node's word for its answers, without checking their proofs.",
     )
     @functools.wraps(command)
-    def with_connection(
-        *args: Any,
-        devnet: Path | None,
-        identity: str | None,
-        profile: Path | None,
-        first_node: str | None,
-        timeout_seconds: float,
-        unverified: bool,
-        **kwargs: Any,
-    ) -> Any:
-        target = find_target(devnet, identity, profile)
-        if target.identity is not None:
-            remember_identity(target.identity.name)
-        connection = Connection(target, timeout_seconds, not unverified, first_node)
-        return command(*args, connection=connection, **kwargs)
+    def with_choice(*args: Any, connection: Connection, unverified: bool, **kwargs: Any) -> Any:
+        return command(*args, connection=replace(connection, verify=not unverified), **kwargs)
 
-    return with_connection
+    return with_choice
 
 
 def find_target(devnet: Path | None, identity: str | None, profile: Path | None) -> Target:

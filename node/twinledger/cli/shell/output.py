@@ -52,7 +52,12 @@ def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
-    """Prints a table with one line per row, as plain text that can be copied and pasted.
+    """Prints the text of `table_text`."""
+    click.echo(table_text(columns, rows))
+
+
+def table_text(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
+    """Returns a table with one line per row, as plain text that can be copied and pasted.
 
     A cell wider than `COLUMN_WIDTH_MAX` is printed whole, and shifts only the rest of its own row.
     """
@@ -62,9 +67,7 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
         max(len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX)
         for column in zip(*table, strict=True)
     ]
-    for row in table:
-        line = "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
-        click.echo(line.rstrip())
+    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)
 
 
 def print_warnings(warnings: Iterable[str]) -> None:

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from twinledger.cli.shell.advice import completed, next_command
-from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.connection import Connection, Target
 from twinledger.cli.shell.dry_runs import print_simulation
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import (
@@ -237,9 +237,8 @@ def _only_transaction(lines: Iterable[bytes], option: str) -> list[Operation]:
     return transactions[0]
 
 
-def sign_line(lines: Iterable[bytes], connection: Connection) -> SignedTransaction:
+def sign_line(lines: Iterable[bytes], target: Target) -> SignedTransaction:
     """Signs one transaction without asking any node, so its expiry goes by this machine's clock."""
-    target = connection.target
     return sign_transaction(
         target.trusted.chain_id,
         [target.identity] if target.identity else [],

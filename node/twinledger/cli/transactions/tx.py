@@ -6,7 +6,7 @@ from typing import BinaryIO
 import click
 
 from twinledger.cli.shell.arguments import hex_bytes
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, Target, connection_options, target_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -105,15 +105,15 @@ def submit(
 
 @tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
-@connection_options
-def sign(file: BinaryIO, connection: Connection) -> None:
+@target_options
+def sign(file: BinaryIO, target: Target) -> None:
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
     minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once. The
     output is JSON in any case; with --json errors are too.
     """
-    print_json(transaction_pb2.SignedTransaction.FromString(sign_line(file, connection).raw))
+    print_json(transaction_pb2.SignedTransaction.FromString(sign_line(file, target).raw))
 
 
 @tx.command(example="twinledger tx status 64HEX --devnet D")

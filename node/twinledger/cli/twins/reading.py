@@ -168,7 +168,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
         )
     print_requests(twin, full)
     if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
-        click.echo(f"\nIt has {plural(count, 'file', 'files')}: {next_command(Step.LIST_FILES)}")
+        click.echo(f"\nIt has {plural(count, 'file')}: {next_command(Step.LIST_FILES)}")
     print_warnings(problem_warnings(twin.opened))
 
 

@@ -154,10 +154,10 @@ def _print_result(
         first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
         dates = first if first == last else f"{first} to {last}"
         blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
-        click.echo(f"Recorded {plural(len(samples), 'sample', 'samples')} of {subject}, {dates},")
+        click.echo(f"Recorded {plural(len(samples), 'sample')} of {subject}, {dates},")
         click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
     if skipped:
-        click.echo(f"Skipped {plural(skipped, 'sample', 'samples')} that {subject} already has.")
+        click.echo(f"Skipped {plural(skipped, 'sample')} that {subject} already has.")
     if zoneless:
         click.echo("Times without a zone were read as UTC.")
     _print_firings(receipts)
@@ -192,7 +192,7 @@ def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
     last_details = {(each.rule, each.code): each.detail for each in firings}
     for (rule, failed, code), count in sorted(counts.items()):
         times, reason = (
-            plural(count, "time", "times"),
+            plural(count, "time"),
             filter(None, (code, last_details[rule, code])),
         )
         outcome = f"failed {times} ({': '.join(reason)})" if failed else f"fired {times}"

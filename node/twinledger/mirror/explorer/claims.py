@@ -9,6 +9,7 @@ from typing import Concatenate, NamedTuple, ParamSpec
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.proofs import proving, vouching
@@ -18,7 +19,7 @@ from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import content_phrase
-from twinledger.proofs.wording.phrases import listing
+from twinledger.proofs.wording.phrases import listing, noun
 from twinledger.twins.commands import Command
 
 Arguments = ParamSpec("Arguments")
@@ -83,7 +84,7 @@ def _units(units_used: Iterable[str]) -> tuple[str, ...]:
     """Returns the limit of a proof beside numbers with units."""
     named = sorted({symbol for unit in units_used if (symbol := units.symbol(unit))})
     source = "which the mirror takes from the twin's model"
-    return (f"The {words.noun(len(named), 'unit')} {listing(named)}, {source}.",) if named else ()
+    return (f"The {noun(len(named), 'unit')} {listing(named)}, {source}.",) if named else ()
 
 
 def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
@@ -160,7 +161,7 @@ def amount(twin: RankedTwin, period_us: int) -> tuple[float, str] | None:
     adding = units.amount_of(twin.unit)
     if adding is None:
         return None
-    return twin.mean * covered_us(twin, period_us) / words.SECOND_US / adding.seconds, adding.unit
+    return twin.mean * covered_us(twin, period_us) / SECOND_US / adding.seconds, adding.unit
 
 
 def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim:
@@ -194,7 +195,7 @@ def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
     mean = f"That is the page's mean of {words.value(twin.mean, twin.unit)}."
     if (total := amount(twin, period_us)) is None:
         return mean
-    hours = words.number(covered_us(twin, period_us) / words.HOUR_US)
+    hours = words.number(covered_us(twin, period_us) / HOUR_US)
     return (
         f"{mean} Over the {hours} hours that the readings cover it makes {words.value(*total)}:"
         " the explorer's own arithmetic, which assumes evenly spaced readings."

@@ -18,6 +18,7 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.web.errors import status_of
 from twinledger.mirror.web.visitors import login_of
+from twinledger.proofs.wording.phrases import plural
 
 STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
 _PATIENCE_S: Final = 1.0
@@ -213,7 +214,7 @@ def catching_up(progress: Progress) -> str:
     """Returns the warning that a mirror answers although it is behind, or an empty text."""
     if progress.height is None or (progress.lag or 0) <= (_LAG_MAX if progress.caught_up else 0):
         return ""
-    return f"The mirror is catching up: {words.count(progress.lag or 0, 'block')} to go."
+    return f"The mirror is catching up: {plural(progress.lag or 0, 'block')} to go."
 
 
 def _refusal(visit: Visit, error: LedgerError) -> None:
@@ -253,7 +254,7 @@ def _copying(visit: Visit) -> None:
         if progress.certified_height is None:
             return "Waiting for the node's first answer."
         if progress.lag:
-            return f"{words.count(progress.lag, 'block')} to go, then the twins."
+            return f"{plural(progress.lag, 'block')} to go, then the twins."
         return "All blocks are here. Now it copies the twins."
 
     async def look() -> None:

@@ -5,10 +5,10 @@ from typing import Final
 
 from nicegui.events import GenericEventArguments
 
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.explorer.words import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 
 _STEPS_MAX: Final = 240
 _ROUND_STEPS_US: Final = (

@@ -11,15 +11,13 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer import units
 from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.phrases import plural
 
-SECOND_US: Final = 1_000_000
-MINUTE_US: Final = 60 * SECOND_US
-HOUR_US: Final = 60 * MINUTE_US
-DAY_US: Final = 24 * HOUR_US
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 _PLAIN_NUMBERS: Final = (1e-4, 1e15)
 _NAMED_MAX: Final = 3
@@ -52,22 +50,12 @@ def is_number(content: CanonicalValue) -> bool:
     return type(content) in (int, float)
 
 
-def noun(figure: int, one: str, many: str = "") -> str:
-    """Returns a noun in the singular or plural."""
-    return one if figure == 1 else many or f"{one}s"
-
-
-def count(figure: int, one: str, many: str = "") -> str:
-    """Returns `1 twin` or `1,200 twins`."""
-    return f"{figure:,} {noun(figure, one, many)}"
-
-
 def size(count_bytes: int) -> str:
     """Returns `12 bytes` or `1.5 MB`."""
     for name, unit in (("GB", 10**9), ("MB", 10**6), ("kB", 10**3)):
         if count_bytes >= unit:
             return f"{number(count_bytes / unit)}\N{NO-BREAK SPACE}{name}"
-    return count(count_bytes, "byte")
+    return plural(count_bytes, "byte")
 
 
 def value(content: CanonicalValue, unit: str = "") -> str:
@@ -119,7 +107,7 @@ def authors(identities: Sequence[str]) -> str:
         for each in identities[:_NAMED_MAX]
     ]
     if len(identities) > _NAMED_MAX:
-        named.append(count(len(identities) - _NAMED_MAX, "other"))
+        named.append(plural(len(identities) - _NAMED_MAX, "other"))
     return phrases.listing(named)
 
 
@@ -127,7 +115,7 @@ def duration(span_us: int) -> str:
     """Returns a length of time in its largest unit, rounded down: `3 minutes`."""
     for name, unit_us in _SPANS:
         if span_us >= unit_us:
-            return count(span_us // unit_us, name)
+            return plural(span_us // unit_us, name)
     return f"{span_us // SECOND_US} s"
 
 

@@ -182,7 +182,7 @@ def _consortium_alarms(agreed: Consortium, now_us: int) -> Iterator[Alarm]:
             yield Alarm("witness_disqualified", text, f"{member} registers another witness key.")
         left_us = node.certificates[-1].valid_until_us - now_us
         if left_us <= CERTIFICATE_ALARM_US:
-            days = plural(-(-left_us // DAY_US), "day", "days")
+            days = plural(-(-left_us // DAY_US), "day")
             ends = f"ends within {days}" if left_us > 0 else "has expired"
             advice = f"{member} renews it: {Step.ROTATE_CERTIFICATE}."
             yield Alarm("certificate_ending", f"The certificate of {node.node_id} {ends}.", advice)

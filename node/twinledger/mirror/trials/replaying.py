@@ -266,20 +266,20 @@ class _Replay:
 
     def remarks(self) -> Iterator[str]:
         """Yields the sentences that say what was replayed, and how."""
-        replayed, twins = self.counts.replayed, plural(self.twins, "twin", "twins")
+        replayed, twins = self.counts.replayed, plural(self.twins, "twin")
         how = "each sample as a transaction of its own" if self._each_sample else "as recorded"
-        yield f"Replayed {_count(replayed, 'transaction')} of {twins}, {how}."
+        yield f"Replayed {plural(replayed, 'transaction')} of {twins}, {how}."
         yield "The period goes by the readings' own times, not by when they were recorded."
         if self.unseen_samples:
             yield (
                 "A rule reads only the latest sample of a batch, so it would never have seen"
-                f" {_count(self.unseen_samples, 'sample')}. Each can be replayed by itself."
+                f" {plural(self.unseen_samples, 'sample')}. Each can be replayed by itself."
             )
         yield from self._reasons_for_silence()
         if self._closed_to_rule:
             yield (
                 f"A rule of {self._member} may not read its inputs on"
-                f" {_count(self._closed_to_rule, 'twin')}. The replay assumes that it may."
+                f" {plural(self._closed_to_rule, 'twin')}. The replay assumes that it may."
             )
 
     def _reasons_for_silence(self) -> Iterator[str]:
@@ -289,22 +289,22 @@ class _Replay:
         if absent and counts.replayed:
             yield f"There was never a value at {shortened(', '.join(absent), _PATHS_LENGTH_MAX)}."
         if counts.stayed_true:
-            stayed = _count(counts.stayed_true, "transaction")
+            stayed = plural(counts.stayed_true, "transaction")
             yield f"The condition was true already before {stayed}, which fires nothing."
         if counts.in_dead_time:
             some = ", among them" if counts.in_dead_time > len(counts.held_back) else ":"
             times = "; ".join(f"{moment(time_us)}, {twin}" for twin, time_us in counts.held_back)
-            held_back = _count(counts.in_dead_time, "firing")
+            held_back = plural(counts.in_dead_time, "firing")
             yield f"The dead time would have held back {held_back}{some} {times}."
 
     def gaps(self) -> Iterator[str]:
         """Yields a sentence for each part of the period that was not judged."""
         if self._hidden:
-            yield f"Left out {_count(self._hidden, 'twin')} whose inputs you may not read."
+            yield f"Left out {plural(self._hidden, 'twin')} whose inputs you may not read."
         if self._view.history_from > 1:
             yield f"The mirror lacks the history before block {self._view.history_from:,}."
         if self.counts.undecided:
-            undecided = _count(self.counts.undecided, "transaction")
+            undecided = plural(self.counts.undecided, "transaction")
             yield f"Left out {undecided} with a value that is pruned or too large."
         if self._cut_at:
             yield f"Cut short {self._cut_at}: choose a shorter period, or one twin."
@@ -315,10 +315,6 @@ def _sentence(planned: Operation) -> str:
     brief = deepcopy(planned)
     getattr(brief, brief.WhichOneof("kind") or "").ClearField("observed_at_us")
     return describe(brief, done=False)
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def _by_sample(writes: Sequence[Write]) -> Iterator[list[Write]]:

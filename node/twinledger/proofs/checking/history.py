@@ -40,12 +40,12 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
     pruned = sum(update["pruned"] for update in updates)
     statements = [
         *introduction(header, twin),
-        f"Its history is complete: {plural(twin.version, 'update', 'updates')}, no more, no fewer.",
+        f"Its history is complete: {plural(twin.version, 'update')}, no more, no fewer.",
         f"The first was at {time_text(claim.updates[0].time.us)}.",
         f"The last was at {time_text(claim.updates[-1].time.us)}.",
     ]
     if pruned:
-        statements.append(f"The content of {plural(pruned, 'update', 'updates')} is PRUNED.")
+        statements.append(f"The content of {plural(pruned, 'update')} is PRUNED.")
     facts = {"twin": {**twin_facts(twin), **content}, "updates": updates}
     return CheckedClaim(
         header,

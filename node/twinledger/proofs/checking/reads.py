@@ -55,7 +55,7 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
         if not receipts_match(claim.receipts, header.receipts_root):
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
-    count = plural(len(receipts), "transaction", "transactions")
+    count = plural(len(receipts), "transaction")
     statements = (f"{_block(header)} holds exactly {count}: they are all in this file.",)
     return CheckedClaim(
         header,
@@ -84,7 +84,7 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     }
     if totals is None:
         return CheckedClaim(header, tuple(statements), (), {"values": values})
-    periods = plural(len(totals.periods), "period", "periods")
+    periods = plural(len(totals.periods), "period")
     whole = f"{_after(header)} the state had these totals for {periods}, which leave no gap."
     facts = {"values": values, "totals": totals.to_json()}
     return CheckedClaim(header, (whole,), (TRUTH_NOT_PROVEN, *LIMITS), facts)
@@ -117,7 +117,7 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedCla
         for outcome in _checked_outcomes(header, each)
     ]
     statements = tuple(
-        f"{_block(header)} holds {plural(len(each.transactions), 'transaction', 'transactions')}"
+        f"{_block(header)} holds {plural(len(each.transactions), 'transaction')}"
         f" that this file shows."
         for header, each in zip(headers, claim.blocks, strict=True)
     )

@@ -104,7 +104,7 @@ class Proven:
     @property
     def quorum_sentence(self) -> str:
         """A plain sentence on how many signatures are needed."""
-        sentence = f"The ledger's rules require {plural(self.quorum, 'signature', 'signatures')}."
+        sentence = f"The ledger's rules require {plural(self.quorum, 'signature')}."
         if len(self.signers) < len(self.witness_set.seats):
             sentence += " A missing one does not show that a company objected."
         return sentence

@@ -78,7 +78,7 @@ def _no_link(twin_id: str, key: str) -> str:
 
 
 def _series(twin_id: str, leaf: dict[str, Any]) -> str:
-    samples = plural(leaf["count"], "sample", "samples")
+    samples = plural(leaf["count"], "sample")
     latest = f"{value(value_from_json(leaf['value']))} on {moment(leaf['latest_us'])}"
     return f"{samples} of {name(twin_id)}'s {name(leaf['name'])} (the latest: {latest})"
 

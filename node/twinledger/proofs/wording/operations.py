@@ -197,7 +197,7 @@ def _record(message: telemetry_pb2.Record) -> Actions:
 def _samples(twin_id: str, series: str, times_us: list[int]) -> str:
     first, last = moment(min(times_us)), moment(max(times_us))
     dates = first if first == last else f"from {first} to {last}"
-    count = plural(len(times_us), "sample", "samples")
+    count = plural(len(times_us), "sample")
     return f"{count} of {name(twin_id)}'s {name(series)} (dated {dates})"
 
 

@@ -42,9 +42,14 @@ def listing(phrases: Iterable[str]) -> str:
     return " and ".join(filter(None, [", ".join(items[:-1]), *items[-1:]]))
 
 
-def plural(count: int, one: str, many: str) -> str:
-    """Returns a count followed by its noun in the singular or plural."""
-    return f"{count} {one if count == 1 else many}"
+def noun(count: int, one: str, many: str = "") -> str:
+    """Returns the singular or the plural, which by default ends in an added s."""
+    return one if count == 1 else many or f"{one}s"
+
+
+def plural(count: int, one: str, many: str = "") -> str:
+    """Returns `1 twin` or `1,200 twins`."""
+    return f"{count:,} {noun(count, one, many)}"
 
 
 def value(content: CanonicalValue) -> str:
@@ -56,7 +61,7 @@ def value(content: CanonicalValue) -> str:
         case str():
             return legible_quote(content)
         case bytes():
-            return f"{plural(len(content), 'byte', 'bytes')} of binary data"
+            return f"{plural(len(content), 'byte')} of binary data"
         case Timestamp():
             return moment(content.us)
         case list() | dict():
@@ -73,8 +78,8 @@ def rounded(number: float) -> str:
 def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:
     items = list(content.values()) if isinstance(content, dict) else content
     if len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items):
-        noun = "table" if isinstance(content, dict) else "list"
-        return f"a {noun} of {plural(len(items), 'entry', 'entries')}"
+        kind = "table" if isinstance(content, dict) else "list"
+        return f"a {kind} of {plural(len(items), 'entry', 'entries')}"
     if isinstance(content, dict):
         entries = (f"{legible_quote(key)}: {value(each)}" for key, each in content.items())
         return "{" + ", ".join(entries) + "}"

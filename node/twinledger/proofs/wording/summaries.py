@@ -131,7 +131,7 @@ def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) 
         yield f"On {_when(last)} the ledger recorded a block. This file does not show its content."
         return
     yield (
-        f"Up to {_when(last)} the ledger recorded {plural(count, 'transaction', 'transactions')}"
+        f"Up to {_when(last)} the ledger recorded {plural(count, 'transaction')}"
         " that this file shows, and perhaps others."
     )
     for block in claim.blocks:
@@ -156,7 +156,7 @@ def _trace(header: BlockHeader, facts: Facts) -> Iterator[str]:
     start, *reached = facts["twins"]
     yield (
         f"On {_when(header)} the ledger's relationships led from {name(start['id'])} to exactly"
-        f" {plural(len(reached), 'other twin', 'other twins')}, directly or through others."
+        f" {plural(len(reached), 'other twin')}, directly or through others."
         " None is left out."
     )
     proven = {twin["id"] for twin in facts["twins"]}
@@ -217,14 +217,14 @@ def _opened(claim: claims.PropertyClaim, facts: Facts) -> str:
     opening = facts["opening"]
     if "value" in opening:
         return f"the value {value(decode(claim.opening[1]))}"
-    size = plural(opening["size"], "byte", "bytes")
+    size = plural(opening["size"], "byte")
     if file := facts.get("checked_file"):
         return f"exactly the {size} of the file {name(file['name'])}"
     return f"a file of {size}, which is not part of this proof"
 
 
 def _parts(_: claims.PartsClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    count = plural(len(facts["twins"]), "twin", "twins")
+    count = plural(len(facts["twins"]), "twin")
     yield f"This file shows parts of {count} as the ledger held them on {_when(header)}."
     for twin in facts["twins"]:
         yield f"At that time {_standing(twin)}."
@@ -244,7 +244,7 @@ def _silence(claim: claims.SilenceClaim, header: BlockHeader, _: Facts) -> Itera
 
 
 def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    twin, count = facts["twin"], plural(len(claim.updates), "change", "changes")
+    twin, count = facts["twin"], plural(len(claim.updates), "change")
     disclosed: dict[bytes, tuple[str, dict[int, operation_pb2.Operation]]] = {
         transaction_id(each.body): (
             names(signed_transactions.authors(each)),
@@ -293,7 +293,7 @@ def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Itera
     if "totals" in facts:
         yield from _totals(header, facts)
         return
-    count = plural(len(facts["values"]), "name", "names")
+    count = plural(len(facts["values"]), "name")
     yield f"This file shows the ledger's internal records under {count} as of {_when(header)}."
     for key, record in facts["values"].items():
         yield f"The ledger held {'no' if record is None else 'a'} record under {name(key)}."
@@ -301,14 +301,14 @@ def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Itera
 
 def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
     totals = facts["totals"]
-    samples = plural(totals["count"], "sample", "samples")
+    samples = plural(totals["count"], "sample")
     yield (
         f"On {_when(header)} the ledger had recorded exactly {samples}"
         f" of {name(totals['twin'])}'s {name(totals['series'])} dated from"
         f" {moment(totals['from_us'])} until before {moment(totals['to_us'])}{_figures(totals)}."
     )
     if file := facts.get("samples"):
-        outside = plural(file["outside"], "sample", "samples")
+        outside = plural(file["outside"], "sample")
         yield (
             f"For these dates the file {name(file['name'])} holds exactly the recorded samples."
             + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")

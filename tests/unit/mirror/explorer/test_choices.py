@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.explorer import frame, words
 from twinledger.mirror.explorer.pages import compare, members
-from twinledger.mirror.explorer.words import DAY_US, HOUR_US
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading.answers import Span
 

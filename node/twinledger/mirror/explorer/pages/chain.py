@@ -14,6 +14,7 @@ from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _BRIEF_MAX: Final = 160
@@ -98,7 +99,7 @@ def _certificate(block: BlockSummary) -> None:
 
 
 def _transactions(visit: Visit, block: BlockSummary, page: Page[Transaction]) -> None:
-    with elements.card(words.count(block.transactions or 0, "transaction")):
+    with elements.card(plural(block.transactions or 0, "transaction")):
         if not page.items:
             reason = "The nodes make such a block when they choose a leader or change their set."
             elements.empty("This block is empty.", reason if block.height else "It is the first.")
@@ -119,13 +120,13 @@ def _listed(transaction: Transaction) -> None:
         return
     elements.line(words.authors(transaction.authors), "name")
     first, *others = transaction.sentences or ("",)
-    rest = f", and {words.count(len(others), 'more change')}" if others else ""
+    rest = f", and {plural(len(others), 'more change')}" if others else ""
     elements.note(f"{_asked(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
     kinds = [event.kind for event in transaction.events]
     if fired := kinds.count(EventKind.RULE_FIRED):
-        elements.note(f"Rules fired {words.count(fired, 'time')}.")
+        elements.note(f"Rules fired {plural(fired, 'time')}.")
     if failed := kinds.count(EventKind.RULE_FAILED):
-        elements.note(f"Rules failed {words.count(failed, 'time')}.").classes("attention")
+        elements.note(f"Rules failed {plural(failed, 'time')}.").classes("attention")
 
 
 def _asked(transaction: Transaction) -> str:
@@ -186,7 +187,7 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
 
 def _operations(visit: Visit, transaction: Transaction) -> None:
     first, total = visit.number("from") or 0, len(transaction.sentences)
-    with elements.card(words.count(total, "change")):
+    with elements.card(plural(total, "change")):
         for index in range(first, min(total, first + _PAGE)):
             with elements.line(classes="entry"):
                 sentence = _asked(transaction) + transaction.sentences[index]

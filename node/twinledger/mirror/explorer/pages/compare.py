@@ -5,15 +5,16 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.explorer import claims, elements, frame, units, verifying, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.explorer.words import DAY_US, HOUR_US
 from twinledger.mirror.reading import filters, menus, ranking
 from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, Span, is_series
 from twinledger.mirror.reading.ranking import Statistic
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
 
 _LISTED: Final = 20
 _CANDIDATES: Final = 100
@@ -180,7 +181,7 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
         _first(visit, question, ranked, answer.total)
     with elements.card():
         _table(visit, question, ranked)
-    with elements.note(f"{len(ranked):,} of {words.count(answer.total, 'twin')}. "):
+    with elements.note(f"{len(ranked):,} of {plural(answer.total, 'twin')}. "):
         if question.order == _AMOUNT:
             elements.text("An amount is the mean of the readings times the time that they cover. ")
             if answer.total > len(answer.twins):
@@ -217,12 +218,12 @@ def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: i
         with elements.line(classes="answer"):
             elements.line(words.value(*question.figure(twin)), "figure")
             with elements.line():
-                elements.text(f"Of {words.count(total, 'twin')}, ")
+                elements.text(f"Of {plural(total, 'twin')}, ")
                 elements.twin_link(twin.id)
                 elements.text(f" had {lead}, {question.dates}.")
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
-            readings = words.count(twin.count, "reading")
+            readings = plural(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
         with elements.line(classes="beside"):
             if is_series(twin.key):

@@ -17,6 +17,7 @@ from twinledger.mirror.graphs.formats import Format
 from twinledger.mirror.reading import menus
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.headers import file_name
+from twinledger.proofs.wording.phrases import plural
 
 _QUESTIONS: Final = {
     Question.AROUND: "Around it",
@@ -155,9 +156,9 @@ async def _save(visit: Visit, graph: Graph, form: Format) -> None:
 def _sentence(graph: Graph, target_id: str) -> str:
     """Returns the answer in a sentence or two."""
     number = len(graph.others)
-    twins = words.count(number, "twin") if number else "No twin"
+    twins = plural(number, "twin") if number else "No twin"
     ending, are = ("", "are") if number > 1 else ("s", "is")
-    steps = words.count(max((twin.depth for twin in graph.twins), default=0), "step")
+    steps = plural(max((twin.depth for twin in graph.twins), default=0), "step")
     within = f", within {steps}" if number else ""
     none = "None was found within the limits." if graph.cut else "There is none."
     sentence = {
@@ -167,12 +168,12 @@ def _sentence(graph: Graph, target_id: str) -> str:
         Question.IMPACT: f"{twins} lose{ending} {'their' if number > 1 else 'its'} supply."
         " Twins downstream that can be supplied another way do not count.",
         Question.PATH: f"It reaches {target_id} in {steps}." if graph.paths else none,
-        Question.CYCLES: f"Cycles pass through {words.count(len(graph.twins), 'twin')}."
+        Question.CYCLES: f"Cycles pass through {plural(len(graph.twins), 'twin')}."
         if graph.paths
         else none,
-        Question.PARTS: f"It has {words.count(number, 'part')}, each counted once.",
+        Question.PARTS: f"It has {plural(number, 'part')}, each counted once.",
         Question.NETWORK: f"{twins} {are} joined by"
-        f" {words.count(len(graph.relationships), 'relationship')}.",
+        f" {plural(len(graph.relationships), 'relationship')}.",
     }[graph.question]
     return sentence + (f" Followed: {', '.join(graph.names)}." if graph.names else "")
 

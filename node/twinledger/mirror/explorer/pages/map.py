@@ -17,6 +17,7 @@ from twinledger.mirror.reading import filters, samples, twins
 from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.phrases import plural
 
 _NONE: Final = "none"
 _CHART_POINTS: Final = 120
@@ -49,7 +50,7 @@ class _MapPage:
         self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
         if plan.cut:
             elements.alarm(
-                f"This map shows only {words.count(len(plan.twin_ids), 'twin')}. There are more.",
+                f"This map shows only {plural(len(plan.twin_ids), 'twin')}. There are more.",
                 "Narrow it down under “Only these twins” to see the others.",
             )
         with frame.columns() as (wide, narrow):
@@ -206,7 +207,7 @@ def _shape_legend(plan: Map, reading: Reading, colour: Scale | None) -> None:
 
 def _remarks(plan: Map) -> list[str]:
     """Returns sentences on how the twins were placed, and which are missing."""
-    drawn = words.count(len(plan.twin_ids), "twin")
+    drawn = plural(len(plan.twin_ids), "twin")
     if not plan.sources:
         remarks = [
             f"{drawn}, arranged by their relationships.",
@@ -216,10 +217,10 @@ def _remarks(plan: Map) -> list[str]:
         paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
         remarks = [f"{drawn}, placed by {phrases.listing(paths)}."]
     if outside := plan.outside:
-        others = f" and {words.count(len(outside) - 1, 'other')}" if outside[1:] else ""
+        others = f" and {plural(len(outside) - 1, 'other')}" if outside[1:] else ""
         remarks.append(f"Too far away to be in the picture: {outside[0]}{others}.")
     if plan.unplaced and not plan.cut:
-        remarks.append(f"{words.count(plan.unplaced, 'other')} cannot be placed.")
+        remarks.append(f"{plural(plan.unplaced, 'other')} cannot be placed.")
     return remarks
 
 

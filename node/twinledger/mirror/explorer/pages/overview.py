@@ -3,6 +3,7 @@
 from typing import Final, NamedTuple
 
 from twinledger.consortium.members import Consortium
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
@@ -10,6 +11,7 @@ from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, history, menus, overview
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import noun, plural
 
 _RECENT: Final = 6
 _QUESTIONS: Final = 4
@@ -25,10 +27,10 @@ class _Scale(NamedTuple):
 
 
 _SCALES: Final = {
-    "minutes": _Scale("10 min", "per 5 seconds", 5 * words.SECOND_US, 120),
-    "hour": _Scale("1 h", "per minute", words.MINUTE_US, 60),
-    "day": _Scale("24 h", "per hour", words.HOUR_US, 24),
-    "month": _Scale("30 d", "per day", words.DAY_US, 30),
+    "minutes": _Scale("10 min", "per 5 seconds", 5 * SECOND_US, 120),
+    "hour": _Scale("1 h", "per minute", MINUTE_US, 60),
+    "day": _Scale("24 h", "per hour", HOUR_US, 24),
+    "month": _Scale("30 d", "per day", DAY_US, 30),
 }
 
 
@@ -42,7 +44,7 @@ class _Summary(NamedTuple):
 def _summary(view: View, progress: Progress) -> _Summary:
     figures, models = overview.overview(view, progress), menus.models_in_use(view)
     kinds = sum(bool(each.model) for each in models)
-    (today,) = overview.rates(view, every_us=words.DAY_US, periods=1)
+    (today,) = overview.rates(view, every_us=DAY_US, periods=1)
     return _Summary(figures, consortium.current(view), kinds, today.samples)
 
 
@@ -62,7 +64,7 @@ async def show(visit: Visit) -> None:
         summary = await visit.ask(_summary, visit.mirror.follower.progress)
         return summary
 
-    companies = words.count(len(summary.consortium.members), "company", "companies")
+    companies = plural(len(summary.consortium.members), "company", "companies")
     subtitle = f"{companies}, one history. Everything below is certified."
     with frame.heading(summary.overview.name, subtitle).actions:
         frame.search_box()
@@ -88,11 +90,11 @@ def _figures(visit: Visit, summary: _Summary) -> None:
             elements.alarm(alarm.text, alarm.advice)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
-            kinds = f" of {words.count(summary.models, 'kind')}" if summary.models else ""
-            elements.figure(f"{counts.twins:,}", words.noun(counts.twins, "twin") + kinds)
+            kinds = f" of {plural(summary.models, 'kind')}" if summary.models else ""
+            elements.figure(f"{counts.twins:,}", noun(counts.twins, "twin") + kinds)
         _second_figure(counts, summary.readings_today)
         with elements.link("", "/blocks", "card"):
-            label = f"{words.noun(newest.height, 'block')}, the newest "
+            label = f"{noun(newest.height, 'block')}, the newest "
             with elements.figure(f"{newest.height:,}", label):
                 visit.age(newest.time_us)
         with elements.link("", "/members", "card"):
@@ -105,13 +107,13 @@ def _second_figure(counts: overview.Counts, today: int | None) -> None:
     if not counts.samples:
         links = counts.relationships
         with elements.link("", "/graph", "card"):
-            elements.figure(f"{links:,}", words.noun(links, "relationship"))
+            elements.figure(f"{links:,}", noun(links, "relationship"))
         return
     detail = f" in {counts.series:,} series"
     if today is not None:
         detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
     with elements.link("", "/compare", "card"):
-        elements.figure(f"{counts.samples:,}", words.noun(counts.samples, "reading") + detail)
+        elements.figure(f"{counts.samples:,}", noun(counts.samples, "reading") + detail)
 
 
 def _questions(invitations: dict[str, str]) -> None:
@@ -126,7 +128,7 @@ def _members(visit: Visit, summary: _Summary) -> None:
         members.entry(visit, member, summary.overview.newest)
     if waiting := summary.overview.counts.open_proposals:
         with elements.line(classes="entry"):
-            title = f"{words.count(waiting, 'proposal')} to vote on"
+            title = f"{plural(waiting, 'proposal')} to vote on"
             elements.link(title, "/proposals", "attention")
 
 

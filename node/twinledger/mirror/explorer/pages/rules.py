@@ -4,6 +4,7 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt, shortened
 from twinledger.mirror.explorer import elements, frame, listings, words
 from twinledger.mirror.explorer.charts import TimeChart
@@ -210,7 +211,7 @@ def _chart(view: View, listed: tuple[ExplainedFiring, ...]) -> Chart | None:
     if not keys:
         return None
     times_us = _times_us(listed, listed[0].twin_id)
-    from_us, to_us = min(times_us) - words.DAY_US, max(times_us) + words.DAY_US
+    from_us, to_us = min(times_us) - DAY_US, max(times_us) + DAY_US
     chart = samples.chart(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
     if chart.buckets:  # again, as finely as the values that are there allow
         from_us, to_us = chart.buckets[0].from_us, chart.buckets[-1].to_us

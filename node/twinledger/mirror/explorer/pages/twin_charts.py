@@ -4,12 +4,13 @@ from itertools import pairwise
 from statistics import median
 from typing import Final, NamedTuple
 
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.explorer.words import DAY_US, HOUR_US
 from twinledger.mirror.reading import samples
 from twinledger.mirror.reading.answers import Chart, TwinDetail, Value, is_series
+from twinledger.proofs.wording.phrases import plural
 
 _LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
 _GAP: Final = 5
@@ -139,9 +140,7 @@ def points(chart: Chart, *, extremes: bool = False) -> list[tuple[int, float | N
 def _caption(chart: Chart) -> str:
     count = sum(each.count for each in chart.buckets)
     low, high = min(each.min for each in chart.buckets), max(each.max for each in chart.buckets)
-    caption = (
-        f"{words.count(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
-    )
+    caption = f"{plural(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
     if count > len(chart.buckets):
         caption += f", drawn as means over {words.duration(chart.every_us)}"
     return f"{caption}."

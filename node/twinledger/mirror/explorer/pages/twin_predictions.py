@@ -6,6 +6,7 @@ from statistics import fmean
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.explorer import charts, elements, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import twin_charts
@@ -15,6 +16,7 @@ from twinledger.mirror.reading import samples
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.scoring import AnomalyScore, ForecastScore
+from twinledger.proofs.wording.phrases import plural
 
 _CARDS_MAX: Final = 2
 _NAMED_MAX: Final = 10
@@ -57,7 +59,7 @@ def of_twin(view: View, twin_id: str) -> OfTwin:
 def _comparison(view: View, card: Scorecard) -> Comparison:
     target, from_us, to_us = card.target, card.points[0][0], card.points[-1][0]
     if card.forecast:  # with what led up to it
-        from_us = max(0, from_us - ((to_us - from_us) // 2 or words.HOUR_US))
+        from_us = max(0, from_us - ((to_us - from_us) // 2 or HOUR_US))
     elif card.anomaly and card.anomaly.events:
         to_us = max(to_us, card.anomaly.events[-1].time_us)
     readings = []
@@ -101,7 +103,7 @@ def _forecast(comparison: Comparison, score: ForecastScore) -> None:
         if score.mae is None or score.bias is None:
             elements.figure("No score yet", "no reading has come after its forecast")
         else:
-            mean = f"mean error over {words.count(score.compared, 'reading')}"
+            mean = f"mean error over {plural(score.compared, 'reading')}"
             elements.figure(words.value(score.mae, card.unit), mean)
             side = "low" if score.bias < 0 else "high"
             elements.figure(words.value(abs(score.bias), card.unit), f"too {side} on average")
@@ -114,7 +116,7 @@ def _forecast(comparison: Comparison, score: ForecastScore) -> None:
     if window_us := card.target.window_us:
         elements.note(f"Each point is compared with a reading within {words.duration(window_us)}.")
     if score.waiting:
-        elements.note(f"Without a reading so far: {words.count(score.waiting, 'point')}.")
+        elements.note(f"Without a reading so far: {plural(score.waiting, 'point')}.")
     _hindsight(score.hindsight, "point")
 
 
@@ -124,7 +126,7 @@ def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
         elements.figure(f"{score.caught} of {score.caught + score.missed}", "events announced")
         if score.mean_lead_us is not None:
             elements.figure(words.duration(score.mean_lead_us), "ahead, on average")
-        alarms = words.count(len(score.alarms_us), "alarm")
+        alarms = plural(len(score.alarms_us), "alarm")
         undecided = f"; {score.waiting:,} undecided" if score.waiting else ""
         elements.figure(f"{score.false_alarms:,}", f"false among {alarms}{undecided}")
     events_us, span_us = [each.time_us for each in score.events], comparison.span_us
@@ -145,7 +147,7 @@ def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
 
 def _hindsight(count: int, noun: str) -> None:
     if count:
-        remark = f"{words.count(count, noun)} not counted: the ledger had the outcome first."
+        remark = f"{plural(count, noun)} not counted: the ledger had the outcome first."
         elements.line(f"Hindsight. {remark}", "note attention")
 
 
@@ -164,7 +166,7 @@ def _sources(card: Scorecard) -> None:
     if newest.assumptions:
         elements.facts({"Assumes": newest.assumptions})
     with elements.fact("Recorded"):
-        elements.text(f"{words.count(len(card.predictions), 'prediction')} of ")
+        elements.text(f"{plural(len(card.predictions), 'prediction')} of ")
         elements.twin_link(card.predictor)
         elements.text(" for ")
         elements.twin_link(card.target.twin_id)
@@ -180,11 +182,11 @@ def _sources(card: Scorecard) -> None:
         if differing := checks[InputCheck.DIFFERS]:
             elements.badge(f"not what the ledger had, in {differing:,}", "attention")
         elif unchecked := checks[InputCheck.UNCHECKED]:
-            elements.text(f"not checked in {words.count(unchecked, 'prediction')}")
+            elements.text(f"not checked in {plural(unchecked, 'prediction')}")
         else:
             elements.text("matches what the ledger had")
     if card.skipped:
-        skipped = words.count(card.skipped, "value")
+        skipped = plural(card.skipped, "value")
         elements.line(f"Left out: {skipped} with other terms, or not valid.", "note attention")
     if not card.complete:
         elements.note("Older predictions, or samples of pruned blocks, are left out.")

@@ -19,6 +19,7 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _COUNTED_MAX: Final = 10_000
@@ -155,7 +156,7 @@ def _draw(visit: Visit, listing: _Listing) -> None:
     with elements.card():
         (_of_one_model if visit.parameter("model") else _of_many_models)(visit, listing)
     with elements.line(classes="apart"):
-        with elements.note(words.count(listing.total, "twin")):
+        with elements.note(plural(listing.total, "twin")):
             elements.text(" or more. " if listing.total == _COUNTED_MAX else ". ")
             export = [*listing.terms, ("sort", visit.parameter("sort", "id")), ("format", "csv")]
             export += [("columns", ",".join(listing.columns))] if listing.columns else []
