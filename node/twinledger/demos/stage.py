@@ -23,7 +23,7 @@ from twinledger.client import Identity, Ledger, Operation, connect
 from twinledger.client.connection.read_tokens import bearer_token
 from twinledger.client.operations import admit_identity
 from twinledger.devnet.control import STOP_SECONDS, Devnet
-from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.devnet.process import Process, child_environment, start_detached
 from twinledger.ledger.catalogue.steps import PROGRAM
 from twinledger.ledger.errors import Code, LedgerError
@@ -121,7 +121,7 @@ class MirrorClient:
         headers = {}
         if identity is not None:
             layout, now_us = self.layout, time.time_ns() // 1000
-            key, node = layout.identity(identity), _node_of(layout, layout.default_member).name
+            key, node = layout.identity(identity), layout.node_of(layout.default_member).name
             token = bearer_token(key, layout.chain_id, node, MIRROR_METHOD, now_us)
             headers["Authorization"] = f"Bearer {token}"
         return await asyncio.to_thread(self._get, path, headers)
@@ -200,7 +200,7 @@ class Stage:
     def _client(self, identity: Identity) -> AbstractAsyncContextManager[Ledger]:
         layout = self.devnet.layout
         return connect(
-            _node_of(layout, identity.member).client_address,
+            layout.node_of(identity.member).client_address,
             profile=layout.profile,
             identity=identity,
             timeout_seconds=PATIENCE_SECONDS,
@@ -317,7 +317,3 @@ async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> Non
 def _error_of(answer: Mapping[str, str]) -> LedgerError:
     """Returns the error that a command or the mirror has written as JSON."""
     return LedgerError(Code(answer["code"]), answer["message"].partition(": ")[2])
-
-
-def _node_of(layout: Layout, member: str) -> NodeEntry:
-    return next((each for each in layout.nodes if each.member == member), layout.nodes[0])

@@ -23,7 +23,6 @@ from twinledger.devnet.layout import (
     genesis_path,
     key_path,
     node_folder,
-    node_keys_folder,
     profile_path,
 )
 from twinledger.files.user_files import errors_naming, write_new_file
@@ -137,7 +136,7 @@ def _member(path: Path, node: NodeEntry, admin: Identity) -> Member:
         peer_address=node.peer_address,
         client_address=node.client_address,
     )
-    member, _ = create_member(node_keys_folder(path, node.name), new, admin, passphrase=None)
+    member, _ = create_member(node_folder(path, node.name) / "keys", new, admin, passphrase=None)
     return member
 
 

@@ -103,6 +103,10 @@ class Layout:
         existing = ", ".join(node.name for node in self.nodes)
         raise LedgerError(Code.NO_SUCH_NODE, f"{name}; there are {existing}")
 
+    def node_of(self, member: str) -> NodeEntry:
+        """Returns a member's node, or the first one if that member has none here."""
+        return next((each for each in self.nodes if each.member == member), self.nodes[0])
+
     def node_folder(self, node: NodeEntry) -> Path:
         """Returns the folder of a node."""
         return self.path / node.folder if node.folder else node_folder(self.path, node.name)
@@ -187,11 +191,6 @@ def key_path(folder: Path, identity: str) -> Path:
 def node_folder(folder: Path, node: str) -> Path:
     """Returns the folder of a node of the devnet in `folder`."""
     return folder / "nodes" / node
-
-
-def node_keys_folder(folder: Path, node: str) -> Path:
-    """Returns the key folder of a node of the devnet in `folder`."""
-    return node_folder(folder, node) / "keys"
 
 
 def _read(file: Path, content: Any) -> Layout:

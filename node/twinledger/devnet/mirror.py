@@ -55,8 +55,7 @@ class MirrorProcess:
             return
         with errors_naming(self.folder):
             self.folder.mkdir(mode=0o700, exist_ok=True)
-        member = layout.default_member
-        node = next((each for each in layout.nodes if each.member == member), layout.nodes[0])
+        node = layout.node_of(layout.default_member)
         arguments = [*_PROGRAM, "--devnet", str(self.devnet), "--node", node.client_address]
         arguments += ["--dir", str(self.folder), "--listen", self._address()]
         start_detached(arguments, self.log, cwd=self.folder)

@@ -44,7 +44,7 @@ from twinledger.credentials.channels import open_channel
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.devnet.layout import Layout, NodeEntry, node_keys_folder
+from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
@@ -306,7 +306,7 @@ async def _peer_calls(
     layout: Layout, node: NodeEntry, hostile: NodeEntry, ledger: Ledger
 ) -> AsyncIterator[tuple[str, Call]]:
     """Yields the calls that are made as another member's node."""
-    keys = NodeKeys.load(node_keys_folder(layout.path, hostile.name), _record(layout, hostile))
+    keys = NodeKeys.load(layout.node_folder(hostile) / "keys", _record(layout, hostile))
     certificate = _record(layout, node).certificates[0].der
     hello = peer_pb.PeerHello(node_id=hostile.name, chain_id=layout.chain_id, protocol_version=1)
     async with open_channel(node.peer_address, certificate, keys.transports[0]) as channel:

@@ -1,7 +1,6 @@
 """The story `water` on four real nodes: it reports correctly, and detects a loss."""
 
 import json
-from collections.abc import AsyncIterable, AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,9 +9,7 @@ from click.testing import CliRunner
 
 from tests.integration.stories.playing import figures_of
 from twinledger.cli.local.demo import demo
-from twinledger.client.records.chain import Block
-from twinledger.demos.water.chain import read_chain
-from twinledger.demos.water.tally import BlockContents
+from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks
 
 
 @pytest.mark.parametrize(
@@ -39,20 +36,15 @@ def test_hiding_one_acknowledged_transaction_from_the_count_fails_the_story(
     """One transaction on one node: the other three nodes do not make up for it."""
     nodes_read = 0
 
-    async def hide_one(
-        blocks: AsyncIterable[Block], chain_id: bytes
-    ) -> AsyncIterator[BlockContents]:
+    def hide_one(blocks: list[BlockContents]) -> NodeChain:
         nonlocal nodes_read
         nodes_read += 1
-        hide = nodes_read == 3
-        async for contents in read_chain(blocks, chain_id):
-            if hide and contents.updates:
-                hide = False
-                yield replace(contents, committed=contents.committed[1:])
-            else:
-                yield contents
+        if nodes_read == 3:
+            first = next(each for each in blocks if each.updates)
+            blocks[first.height] = replace(first, committed=first.committed[1:])
+        return count_blocks(blocks)
 
-    monkeypatch.setattr("twinledger.demos.water.chain.read_chain", hide_one)
+    monkeypatch.setattr("twinledger.demos.water.tally.count_blocks", hide_one)
     done = CliRunner().invoke(demo, ["water", "--short", "--json", "--dir", str(tmp_path / "D")])
     assert done.exit_code == 1
     assert done.stdout, done.stderr

@@ -17,12 +17,11 @@ from typing import Final
 from twinledger.client import Direction, Identity, Ledger, ModelHash, Permission
 from twinledger.demos.stage import PATIENCE_SECONDS, Ending, Figure, Stage, Story
 from twinledger.demos.water import hydraulics, scenario
-from twinledger.demos.water.chain import read_chains
 from twinledger.demos.water.delivery import deliver
 from twinledger.demos.water.gateways import MEMBERS, Gateway, assign_gateways
 from twinledger.demos.water.hydraulics import CLOSING_HOUR, PIPE, STEP_SECONDS
 from twinledger.demos.water.network import FEEDS, READING, Day, Element, Kind, Network
-from twinledger.demos.water.tally import Tally, tally
+from twinledger.demos.water.tally import Tally, read_chains, tally
 from twinledger.devnet.status import NodeView
 
 CONTROL_ROOM: Final = "utility/control-room"

@@ -1,12 +1,18 @@
 """Counts whether every acknowledged transaction took effect exactly once.
 
-Pure: its inputs are the ids for which clients hold receipts, and each node's blocks as that node
-served them. ``chain`` checks that a node's blocks form one chain.
+It compares the ids for which clients hold receipts with the blocks that each node serves. The SDK
+has proven every block that it yields, so no node is trusted.
 """
 
+import asyncio
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+
+from twinledger.client import Block, connect
+from twinledger.demos.stage import PATIENCE_SECONDS
+from twinledger.devnet.layout import Layout, NodeEntry
+from twinledger.ledger.receipt import EventKind
 
 TransactionId = bytes
 
@@ -70,6 +76,32 @@ class Tally:
     def updates(self) -> int:
         """The lowest number of twin updates on any node."""
         return min(chain.updates for chain in self.chains.values())
+
+
+async def read_chains(layout: Layout, height: int) -> dict[str, NodeChain]:
+    """Streams all blocks up to a height from every node, and returns the counts by node."""
+
+    async def read_own(node: NodeEntry) -> tuple[str, NodeChain]:
+        # Ask only this node: another node's answer would hide a block that this one lacks.
+        async with connect(
+            node.client_address,
+            profile=layout.profile,
+            identity=layout.identity(),
+            timeout_seconds=PATIENCE_SECONDS,
+            discover=False,
+        ) as ledger:
+            blocks = [contents_of(block) async for block in ledger.blocks(0, height)]
+            return node.name, count_blocks(blocks)
+
+    return dict(await asyncio.gather(*map(read_own, layout.nodes)))
+
+
+def contents_of(block: Block) -> BlockContents:
+    """Returns the parts of a block that are counted."""
+    committed = tuple(each.transaction_id for each in block.receipts if each.committed)
+    events = (event for receipt in block.receipts for event in receipt.events)
+    updates = sum(event.kind is EventKind.SAMPLES_RECORDED for event in events)
+    return BlockContents(block.height, block.header_hash, committed, updates)
 
 
 def count_blocks(blocks: Iterable[BlockContents]) -> NodeChain:

@@ -108,7 +108,7 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         twin.owner,
         target,
         readable,
-        Models(view).words(model, SERIES_PREFIX + target.series)[0],
+        Models(view).unit(model, SERIES_PREFIX + target.series),
         tuple(listed),
         skipped,
         complete and view.history_from <= 1,

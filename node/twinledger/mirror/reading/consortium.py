@@ -52,11 +52,10 @@ def identities(
     """Returns the identities of one member or of all, by name."""
     check_limit(limit)
     paging, table = Paging.resume(view, after, ("identities", member), str), schema.identities.c
-    (previous,) = paging.position or ("",)
-    query = select(table.identity).where(table.identity > previous)
+    query = select(table.identity)
     if member is not None:
         query = query.where(table.member == names.member(member))
-    rows, last = split(view.rows(query.order_by(table.identity).limit(limit + 1)), limit, tuple)
+    rows, last = paging.by_name(query, limit)
     records = (find_identity(view.state, row.identity) for row in rows)
     return paging.page([record for record in records if record is not None], last)
 
@@ -89,12 +88,8 @@ def proposal(view: View, number: int) -> ProposalDetail:
 def models(view: View, *, limit: int = 100, after: str | None = None) -> Page[ModelRecord]:
     """Returns registered models by id."""
     check_limit(limit, _MODELS_PAGE_MAX)
-    paging, model_id = Paging.resume(view, after, "models", str), schema.models.c.model_id
-    (previous,) = paging.position or ("",)
-    rows = view.rows(
-        select(model_id).where(model_id > previous).order_by(model_id).limit(limit + 1)
-    )
-    rows, last = split(rows, limit, tuple)
+    paging = Paging.resume(view, after, "models", str)
+    rows, last = paging.by_name(select(schema.models.c.model_id), limit)
     return paging.page([model(view, row.model_id) for row in rows], last)
 
 

@@ -112,7 +112,7 @@ def _permitted(
         except LedgerError as error:
             details.append(ContentDetail(record, error.code.value))
         else:
-            unit, label = models.words(view.twin(record.twin_id).model, record.path)
+            unit, label = models.unit_and_label(view.twin(record.twin_id).model, record.path)
             details.append(ContentDetail(record, unit=unit, label=label))
     return details
 

@@ -48,6 +48,14 @@ _UPDATES: Final = schema.updates.c
 EFFECTIVE_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
 """The time of a row of `updates`: the device's if it stated one, else the block's."""
 _POSITION: Final = (_UPDATES.height, _UPDATES.transaction_index, _UPDATES.operation_index)
+_TRANSACTIONS: Final = schema.transactions.c
+_TRANSACTION: Final = select(
+    schema.blocks.c.header, _TRANSACTIONS.signed, _TRANSACTIONS.receipt
+).where(
+    schema.blocks.c.height == _TRANSACTIONS.height,
+    _TRANSACTIONS.height == bindparam("height"),
+    _TRANSACTIONS.transaction_index == bindparam("index"),
+)
 
 
 def of_twin(
@@ -232,27 +240,26 @@ def _locations() -> Select[Any]:
     return select(_UPDATES.version, *_POSITION)
 
 
+def updates_in(view: View, height: int, index: int) -> tuple[list[pb.TwinUpdate], int]:
+    """Returns the whole updates of one transaction, and the number of bytes read for them."""
+    position = {"height": height, "index": index}
+    header, signed, receipt = view.connection.execute(_TRANSACTION, position).one()
+    updates = [*updates_of(BlockHeader.decode(header), [signed], [receipt])]
+    for update in updates:
+        update.origin.cursor.index = index
+    return updates, len(signed) + len(receipt)
+
+
 def _read(view: View, locations: Iterable[Row[Any]]) -> Iterator[pb.TwinUpdate]:
     """Yields the whole updates at some locations, until their transactions exceed `BYTES_MAX`."""
-    transaction, block, read_bytes = schema.transactions.c, schema.blocks.c, 0
-    query = select(block.header, transaction.signed, transaction.receipt).where(
-        block.height == transaction.height,
-        transaction.height == bindparam("height"),
-        transaction.transaction_index == bindparam("index"),
-    )
-    for (height, index), group in groupby(locations, attrgetter("height", "transaction_index")):
+    read_bytes = 0
+    for position, group in groupby(locations, attrgetter("height", "transaction_index")):
         if read_bytes > BYTES_MAX:
             return
-        header, signed, receipt = view.connection.execute(
-            query, {"height": height, "index": index}
-        ).one()
-        read_bytes += len(signed) + len(receipt)
-        updates = updates_of(BlockHeader.decode(header), [signed], [receipt])
+        updates, size = updates_in(view, *position)
+        read_bytes += size
         by_operation = {update.operation_index: update for update in updates}
-        for location in group:
-            update = by_operation[location.operation_index]
-            update.origin.cursor.index = index
-            yield update
+        yield from (by_operation[location.operation_index] for location in group)
 
 
 def disclosed(view: View, updates: Iterable[pb.TwinUpdate]) -> Iterator[pb.TwinUpdate]:

@@ -95,7 +95,7 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
             query = query.order_by(func.count().desc(), name).limit(QUANTITIES_MAX)
             for each, numbers, twins in view.rows(query):
                 holders[each] += twins
-                quantity = Quantity(each, numbers > 0, *models.words(model, each))
+                quantity = Quantity(each, numbers > 0, *models.unit_and_label(model, each))
                 by_key.setdefault(each, []).append(quantity)
     keys = sorted(by_key, key=lambda key: (-holders[key], key))
     return [_united(by_key[key]) for key in keys[:QUANTITIES_MAX]]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Self, TypeVar
 
-from sqlalchemy import select
+from sqlalchemy import Select, select
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
@@ -69,6 +69,14 @@ class Paging:
             text = json.dumps([self.view.height, self._digest(), *last], separators=(",", ":"))
             cursor = base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
         return Page(tuple(items), cursor, self.view.height)
+
+    def by_name(
+        self, query: Select[Any], limit: int
+    ) -> tuple[Sequence[Any], Sequence[object] | None]:
+        """Returns the next rows by their first column, a unique text, as `split` does."""
+        name, (previous,) = query.selected_columns[0], self.position or ("",)
+        rows = self.view.rows(query.where(name > previous).order_by(name).limit(limit + 1))
+        return split(rows, limit, lambda row: row[:1])
 
     def _digest(self) -> str:
         block = self.view.scalar(select(blocks.c.hash).where(blocks.c.height == self.view.height))

@@ -99,7 +99,7 @@ def _ranked(view: View, models: Models, period: Period, row: Any) -> RankedTwin:
         model=model,
         owner=owner,
         key=key,
-        unit=models.words(model, key)[0],
+        unit=models.unit(model, key),
         count=int(count),
         min=least,
         max=greatest,

@@ -7,6 +7,8 @@ about the values that its rule read, so it is only for those who may read all of
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import groupby
+from operator import attrgetter
 from typing import Any, Final, cast
 
 from sqlalchemy import BigInteger, Row, Select, literal, or_, select, tuple_
@@ -15,7 +17,6 @@ from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
@@ -33,7 +34,6 @@ from twinledger.mirror.reading.past_values import (
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
-from twinledger.queries.updates import updates_of
 from twinledger.twins.rules import records
 from twinledger.twins.rules.definitions import (
     Definition,
@@ -185,9 +185,7 @@ def page(view: View, *, limit: int = 100, after: str | None = None) -> Page[Rule
     """Returns rules by name, as they are now."""
     check_limit(limit, PAGE_MAX)
     paging = Paging.resume(view, after, "rules", str)
-    (previous,) = paging.position or ("",)
-    query = select(schema.twin_rules).where(_HEADS.rule > previous).order_by(_HEADS.rule)
-    heads, last = split(view.rows(query.limit(limit + 1)), limit, lambda head: [head.rule])
+    heads, last = paging.by_name(select(schema.twin_rules), limit)
     return paging.page([_summary(view, head, 1) for head in heads], last)
 
 
@@ -337,30 +335,18 @@ def _readable_firings(view: View) -> Select[Any]:
 
 def _explained(view: View, rows: Sequence[Row[Any]]) -> Iterator[ExplainedFiring]:
     """Yields rows of `firings` with their causes, until those exceed `history.BYTES_MAX`."""
-    definition_of, table, read_bytes = definitions(view), schema.transactions.c, 0
-    query = select(schema.blocks.c.header, table.signed, table.receipt, table.transaction_id)
-    query = query.where(schema.blocks.c.height == table.height)
-    position, updates, cause_id = None, list[pb.TwinUpdate](), b""
-    for row in rows:
-        if position != (row.height, row.transaction_index):
-            if read_bytes > history.BYTES_MAX:
-                return
-            position = row.height, row.transaction_index
-            cause = view.row(
-                query.where(table.height == row.height, table.transaction_index == position[1])
-            )
-            read_bytes += len(cause.signed) + len(cause.receipt)
-            header, cause_id = BlockHeader.decode(cause.header), bytes.fromhex(cause.transaction_id)
-            updates = [*updates_of(header, [cause.signed], [cause.receipt])]
-            for update in updates:
-                update.origin.cursor.index = row.transaction_index
-        yield _explain(view, row, cause_id, updates, definition_of)
+    definition_of, read_bytes = definitions(view), 0
+    for position, of_cause in groupby(rows, attrgetter("height", "transaction_index")):
+        if read_bytes > history.BYTES_MAX:
+            return
+        updates, size = history.updates_in(view, *position)
+        read_bytes += size
+        yield from (_explain(view, row, updates, definition_of) for row in of_cause)
 
 
 def _explain(
     view: View,
     row: Row[Any],
-    cause_id: bytes,
     updates: Sequence[pb.TwinUpdate],
     definition_of: Callable[[str], Definition],
 ) -> ExplainedFiring:
@@ -384,7 +370,7 @@ def _explain(
         block_time_us=row.block_time_us,
         height=row.height,
         transaction_index=row.transaction_index,
-        transaction_id=cause_id,
+        transaction_id=updates[0].origin.transaction_id,
         authors=() if readable_cause is None else tuple(readable_cause.origin.authors),
         effects=tuple(
             FiringEffect(TwinUpdate.from_message(each), describe(each.operation, done=True))

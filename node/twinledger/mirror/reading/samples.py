@@ -152,7 +152,7 @@ def chart(
                     f"more than {BUCKETS_MAX:,} buckets; make them longer or the period shorter"
                 )
                 raise LedgerError(Code.BAD_REQUEST, detail)
-    unit, _ = Models(view).words(twin.model, key)
+    unit = Models(view).unit(twin.model, key)
     ordered = tuple(buckets[start] for start in sorted(buckets))
     return Chart(twin_id, key, unit, every_us, ordered, view.height)
 

@@ -37,7 +37,7 @@ def with_units(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]
     models, explained = Models(view), []
     for firing in firings:
         model = view.twin(firing.twin_id).model
-        units = {each.key: models.words(model, each.key)[0] for each in firing.inputs}
+        units = {each.key: models.unit(model, each.key) for each in firing.inputs}
         own = any(each.startswith(f"{view.reader.member}/") for each in firing.authors)
         explained.append(Listed(firing, units, view.visibility.whole or own))
     return explained

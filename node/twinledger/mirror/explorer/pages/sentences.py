@@ -38,7 +38,7 @@ def with_units(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
         twin = view.twin(entry.update.twin_id)
         series = [f"{TELEMETRY}/{each.series}" for each in entry.update.operation.record.batches]
         keys = (*series, *(each.key for each in entry.changes))
-        updates.append(Update(entry, {key: models.words(twin.model, key)[0] for key in keys}))
+        updates.append(Update(entry, {key: models.unit(twin.model, key) for key in keys}))
     return updates
 
 

@@ -178,13 +178,17 @@ class Models(dict[str, Model]):
             self._parts[model_id] = {part.path: part for part in parts}
         return self._parts[model_id]
 
-    def words(self, model_id: str, key: str) -> tuple[str, str]:
+    def unit(self, model_id: str, key: str) -> str:
+        """Returns the unit of a property or series; empty if it has none."""
+        return describing.unit_at(self.parts(model_id), key.partition("/")[2])
+
+    def unit_and_label(self, model_id: str, key: str) -> tuple[str, str]:
         """Returns the unit and the display name of a property or series; each may be empty."""
         by_path, path = self.parts(model_id), key.partition("/")[2]
         names = by_path[path].content.labels.display_name if path in by_path else ()
-        return describing.unit_at(by_path, path), describing.plain_label(names)
+        return self.unit(model_id, key), describing.plain_label(names)
 
     def described(self, model_id: str, value: Value) -> Value:
         """Returns a value with its unit and display name."""
-        unit, label = self.words(model_id, value.key)
+        unit, label = self.unit_and_label(model_id, value.key)
         return replace(value, unit=unit, label=label) if unit or label else value

@@ -4,8 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from twinledger.client.reading.verified_streams import _require_linked
 from twinledger.client.records.chain import Block
-from twinledger.demos.water.chain import ChainBroken, read_block
+from twinledger.demos.water.tally import contents_of
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
 from twinledger.ledger.transaction import transaction_id
@@ -45,9 +47,10 @@ def make_block(outcomes: list[Outcome], bodies: list[bytes] = BODIES) -> block_p
     return block_pb2.Block(header=header.encode(), transactions=transactions, receipts=encoded)
 
 
-def test_only_transactions_with_effect_are_counted() -> None:
+def test_a_sound_block_is_accepted_and_says_what_took_effect() -> None:
     block = make_block([COMMITTED, REJECTED, COMMITTED])
-    contents = read_block(Block.from_message(block), PARENT)
+    _require_linked(block, PARENT)
+    contents = contents_of(Block.from_message(block))
     assert contents.committed == (transaction_id(BODIES[0]), transaction_id(BODIES[2]))
     assert contents.updates == 2
     assert contents.height == 7
@@ -55,21 +58,21 @@ def test_only_transactions_with_effect_are_counted() -> None:
 
 
 def test_a_block_that_names_another_parent_is_refused() -> None:
-    with pytest.raises(ChainBroken, match="block 7 does not name its parent"):
-        read_block(Block.from_message(make_block([COMMITTED] * 3)), b"q" * 32)
+    with pytest.raises(LedgerError, match="block 7 does not follow"):
+        _require_linked(make_block([COMMITTED] * 3), b"q" * 32)
 
 
 def test_a_hidden_transaction_does_not_go_unnoticed() -> None:
     block = make_block([COMMITTED] * 3)
     del block.transactions[1]
     del block.receipts[1]
-    with pytest.raises(ChainBroken, match="transactions of block 7"):
-        read_block(Block.from_message(block), PARENT)
+    with pytest.raises(LedgerError, match="block 7 has other transactions"):
+        _require_linked(block, PARENT)
 
 
 def test_a_receipt_that_was_changed_does_not_go_unnoticed() -> None:
     block = make_block([COMMITTED] * 3)
     changed = replace(Receipt.decode(block.receipts[0]), outcome=REJECTED, events=())
     block.receipts[0] = changed.encode()
-    with pytest.raises(ChainBroken, match="receipts of block 7"):
-        read_block(Block.from_message(block), PARENT)
+    with pytest.raises(LedgerError, match="block 7 has other receipts"):
+        _require_linked(block, PARENT)
