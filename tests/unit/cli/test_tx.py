@@ -145,13 +145,15 @@ def test_a_missing_file_is_a_usage_error(talk: Run, tmp_path: Path) -> None:
     assert talk("tx", "submit", tmp_path / "nowhere.jsonl").exit_code == 2
 
 
-def test_sign_prints_a_valid_transaction_and_sends_nothing(talk: Run, node: FakeNode) -> None:
-    done = talk("tx", "sign", "-", text=UPDATE % 1)
+def test_sign_prints_a_valid_transaction_and_sends_nothing(
+    run: Run, profile: Path, node: FakeNode
+) -> None:
+    done = run("tx", "sign", "-", "--profile", profile, text=UPDATE % 1)
     signed = message_from_json(transaction_pb2.SignedTransaction, json.loads(done.stdout))
     assert signed_transactions.check(signed_transactions.split(signed.SerializeToString()))
     assert [each.update_twin.twin_id for each in operation_messages(signed.body)] == ["pump-7"]
     assert node.ledger.height == 0
-    assert talk("tx", "sign", "-", text=UPDATE % 1 + UPDATE % 2).exit_code == 2
+    assert run("tx", "sign", "-", "--profile", profile, text=UPDATE % 1 + UPDATE % 2).exit_code == 2
 
 
 @pytest.mark.parametrize(
@@ -163,7 +165,7 @@ def test_sign_prints_a_valid_transaction_and_sends_nothing(talk: Run, node: Fake
         "mirror run --unverified",
     ],
 )
-def test_a_command_has_no_option_that_it_would_ignore(talk: Run, words: str) -> None:
-    done = talk(*words.split(), text=UPDATE % 1)
+def test_a_command_has_no_option_that_it_would_ignore(run: Run, words: str) -> None:
+    done = run(*words.split())
     assert done.exit_code == 2
     assert "No such option" in done.stderr
