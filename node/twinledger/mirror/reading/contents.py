@@ -16,7 +16,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import MemberName, member_of
+from twinledger.ledger.names import MemberName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor
@@ -123,7 +123,7 @@ async def open_all(
     """Returns versions with their values or headers. A silent node only gives them a `refusal`."""
     if not records:
         return []
-    details = await mirror.ask(identity, _permitted, records, _member(mirror))
+    details = await mirror.ask(identity, _permitted, records, mirror.member)
     wanted = [each.record.reference for each in details if each.refusal is None]
     if not wanted:
         return details
@@ -164,7 +164,7 @@ async def chunks(
     stream = mirror.follower.ledger.content.read(reference, first_chunk=first_chunk)
     async with aclosing(stream):
         while True:
-            await mirror.ask(identity, permit, reference, _member(mirror))
+            await mirror.ask(identity, permit, reference, mirror.member)
             with as_mirror():
                 chunk = await anext(stream, None)
             if chunk is None:
@@ -179,7 +179,3 @@ async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> lis
         every = await ledger.content.status(twin_id, path)
     # The others lie below the path, and may be hidden.
     return [each for status in every if status.path == path for each in status.holders]
-
-
-def _member(mirror: Mirror) -> MemberName:
-    return member_of(mirror.follower.identity)

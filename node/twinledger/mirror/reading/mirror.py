@@ -12,6 +12,7 @@ from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.reading.turns import Turns
@@ -57,6 +58,7 @@ class Mirror:
     Attributes:
         database: Its database.
         follower: Its connection to the node.
+        member: The member that runs it.
         now_us: Returns the time at which identities and rules expire.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         exports: The turns at sending a whole list as a file.
@@ -72,13 +74,15 @@ class Mirror:
         self.now_us = now_us
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
         self._closed = False
-        self._threads = Turns("questions", THREADS, THREADS - 1)
+        self.member = member_of(follower.identity)
+        turns = partial(Turns, own_member=self.member)
+        self._threads = turns("questions", THREADS, THREADS - 1)
         # The node runs one read of an identity at a time, so following waits behind each proof.
-        self._node_reads = Turns("proofs", 2, 1)
-        self.submissions = Turns("transactions", 64, 32)
-        self.exports = Turns("exports", 8, 4)
-        self.downloads = Turns("downloads", 4, 2)
-        self.streams = Turns("live streams", 128, 32, waiting_s=0)
+        self._node_reads = turns("proofs", 2, 1)
+        self.submissions = turns("transactions", 64, 32)
+        self.exports = turns("exports", 8, 4)
+        self.downloads = turns("downloads", 4, 2)
+        self.streams = turns("live streams", 128, 32, waiting_s=0)
 
     @property
     def questions(self) -> int:

@@ -1,7 +1,8 @@
 """Shares something scarce among identities: threads, calls to the node, open streams.
 
 An identity may take only some of the turns at once, and joins the common line only with those. So
-another identity waits for a few of its requests at most.
+another identity waits for a few of its requests at most. All identities of another member count as
+one, because that member can admit as many as it likes.
 """
 
 import asyncio
@@ -11,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName, member_of
 
 REQUESTS_OF_ONE_MAX: Final = 128
 """The most requests of one identity, running or waiting."""
@@ -18,6 +20,12 @@ REQUESTS_MAX: Final = 512
 """With so many requests in all, only an identity that has none may add one."""
 WAITING_S_MAX: Final = 15.0
 _RETRY_AFTER_US: Final = 1_000_000
+
+
+def account_of(identity: str, own_member: str) -> str:
+    """Returns the name to which the mirror of `own_member` charges an identity's requests."""
+    member = member_of(IdentityName(identity))
+    return identity if member == own_member else f"{member}/*"
 
 
 @dataclass(slots=True)
@@ -32,10 +40,17 @@ class Turns:
     """The turns at one thing, for one event loop."""
 
     def __init__(
-        self, name: str, at_once: int, of_one: int, waiting_s: float = WAITING_S_MAX
+        self,
+        name: str,
+        at_once: int,
+        of_one: int,
+        waiting_s: float = WAITING_S_MAX,
+        *,
+        own_member: str,
     ) -> None:
         """`name` is the plural for errors; one identity may have `of_one` turns at once."""
         self._name, self._of_one, self._waiting_s = name, of_one, waiting_s
+        self._own_member = own_member
         self._turns = asyncio.Semaphore(at_once)
         self._shares: dict[str, _Share] = {}
         self._pacing = asyncio.Lock()
@@ -56,13 +71,14 @@ class Turns:
         Raises:
             LedgerError: OVERLOADED.
         """
-        share = self._shares.get(identity) or _Share(asyncio.Semaphore(self._of_one))
+        account = account_of(identity, self._own_member)
+        share = self._shares.get(account) or _Share(asyncio.Semaphore(self._of_one))
         if share.requests >= (REQUESTS_OF_ONE_MAX if self.requests < REQUESTS_MAX else 1):
             raise LedgerError(Code.OVERLOADED, f"too many {self._name} wait", _RETRY_AFTER_US)
-        self._shares[identity] = share
+        self._shares[account] = share
         share.requests += 1
         with ExitStack() as turn:
-            turn.callback(self._leave, identity)
+            turn.callback(self._leave, account)
             try:
                 async with asyncio.timeout(self._waiting_s):
                     for turns in (share.turns, self._turns):
@@ -80,7 +96,7 @@ class Turns:
             await asyncio.sleep(self._begun_s + interval_s - time.monotonic())
             self._begun_s = time.monotonic()
 
-    def _leave(self, identity: str) -> None:
-        self._shares[identity].requests -= 1
-        if not self._shares[identity].requests:
-            del self._shares[identity]
+    def _leave(self, account: str) -> None:
+        self._shares[account].requests -= 1
+        if not self._shares[account].requests:
+            del self._shares[account]

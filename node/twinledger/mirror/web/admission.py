@@ -16,6 +16,7 @@ from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SI
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.turns import account_of
 from twinledger.mirror.web.connections import network_of
 from twinledger.mirror.web.limits import Lane, Recent
 from twinledger.mirror.web.logins import CurrentLogins, Login
@@ -137,7 +138,7 @@ class Admission:
     async def _by_token(self, text: str, path: str) -> Visitor:
         token, follower = ReadToken.parse(_token_bytes(text)), self._mirror.follower
         # It must name a node of this member, so that no other member's mirror can pass it on.
-        is_ours = names.is_node_of(token.node, names.member_of(follower.identity))
+        is_ours = names.is_node_of(token.node, self._mirror.member)
         method = TILES_METHOD if path.startswith(f"{TILES_METHOD}/") else MIRROR_METHOD
         token.check(follower.chain_id, [token.node] if is_ours else [], method)
         token.check_time(self._mirror.now_us(), lambda: "the mirror's clock")
@@ -160,7 +161,8 @@ class Admission:
             token.check_signature(reading.record.public_key)
         except LedgerError:
             return None
-        return Visitor(token.identity, credential=reading.record.public_key)
+        account = account_of(token.identity, self._mirror.member)
+        return Visitor(token.identity, credential=reading.record.public_key, token_account=account)
 
     def _is_stale(self, identity: IdentityName) -> bool:
         reading = self._identities.get(identity)

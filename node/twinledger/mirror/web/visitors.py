@@ -26,17 +26,19 @@ class Visitor:
         session: The key of the browser's session; None if there is none to log out of.
         credential: The password hash or public key that admitted it. If that changes, the visit
             ends. None for the mirror's own identity.
+        token_account: The name to which a token is charged; see `turns.account_of`.
     """
 
     identity: IdentityName
     login: str | None = None
     session: bytes | None = field(default=None, repr=False)
     credential: bytes | None = field(default=None, repr=False)
+    token_account: str | None = None
 
     @property
     def account(self) -> str:
         """The name to which its requests, pages and streams are charged."""
-        return self.login or self.identity  # only the name of an identity has a slash
+        return self.login or self.token_account or self.identity  # only a login has no slash
 
 
 def admit(scope: Scope, visitor: Visitor, mirror: Mirror, check: Callable[[], None]) -> None:

@@ -116,7 +116,8 @@ def test_a_stream_outlasts_a_database_that_is_down_for_a_moment(rig: Rig, monkey
 
 @pytest.fixture
 def few_streams(rig: Rig, monkeypatch) -> Turns:
-    monkeypatch.setattr(rig.mirror, "streams", Turns("live streams", 3, 2, waiting_s=0))
+    few = Turns("live streams", 3, 2, waiting_s=0, own_member="utility")
+    monkeypatch.setattr(rig.mirror, "streams", few)
     return rig.mirror.streams
 
 

@@ -245,6 +245,17 @@ def test_one_login_cannot_use_up_the_mirror(served, name, monkeypatch):
     wait_until(lambda: served.get(WHO, auth=(name, PASSWORD)).ok)
 
 
+def test_another_member_gains_no_room_by_admitting_identities(served, name, monkeypatch):
+    monkeypatch.setattr(guard, "OPEN_OF_AN_ACCOUNT_MAX", 1)
+    key = signer("maker/second").key
+    served.mirrored.run(admit_identity("maker/second", key.public_key, Role.DEVICE), by=[MAKER])
+    first = bearer(served, "", identity="maker/admin", signer=MAKER.key)
+    second = bearer(served, "", identity="maker/second", signer=key)
+    with socket_of(served, first), socket_of(served, bearer(served, name)):
+        assert served.get(WHO, headers=second).status_code == 429
+        assert served.get(WHO, headers=bearer(served, served.new_login())).ok
+
+
 def test_a_login_that_asks_too_often_is_told_when_to_come_back(served, name, monkeypatch):
     layer = served.app.middleware_stack
     while not isinstance(layer, guard.Guard):

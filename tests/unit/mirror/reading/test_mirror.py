@@ -3,7 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -13,7 +13,7 @@ from tests.unit.execution.chain import START_US, signer
 from tests.unit.mirror.database.story import refused
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
@@ -23,7 +23,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
 GUEST = "utility/guest"
-NO_FOLLOWER = cast("Any", None)
+NO_FOLLOWER = cast("Any", SimpleNamespace(identity="utility/admin"))
 
 
 @pytest.fixture
@@ -111,3 +111,15 @@ def test_a_question_to_a_stopped_mirror_is_refused_and_is_no_fault(mirrored: Mir
     mirror.close()
     with refused(Code.STOPPING):
         asyncio.run(mirror.ask(GUEST, twins.count))
+
+
+def test_the_identities_of_another_member_cannot_take_all_live_streams(mirrored: Mirrored):
+    async def run(mirror: Mirror) -> None:
+        for number in range(200):
+            with suppress(LedgerError):
+                await mirror.streams.take(f"maker/device-{number}")
+        for number in range(64):
+            await mirror.streams.take(f"utility/device-{number}")
+
+    with closing(Mirror(mirrored.database, NO_FOLLOWER)) as mirror:
+        asyncio.run(run(mirror))
