@@ -9,12 +9,14 @@ import json
 import lzma
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from tests.unit.execution.chain import Chain, signer
 from tests.unit.execution.hostile import founded
 from tests.unit.execution.rule_traffic import RuleTraffic
+from tests.unit.execution.ruling import MODEL, adopt
 from tests.unit.execution.test_second_implementation import (
     NARROW,
     Both,
@@ -28,10 +30,14 @@ from tests.unit.execution.test_second_implementation import (
     run_twins,
 )
 from tests.unit.execution.twin_traffic import LIMITS, populated
+from tests.unit.ledger.wire import create, delete, set_, update
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
+from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.v1.governance_pb2 import Withdraw
 from twinledger.v1.operation_pb2 import Operation
+
+LITTLE_WORK = replace(DEFAULT_LIMITS, max_block_work=20_000)
 
 
 class Recorded(Both):
@@ -61,6 +67,22 @@ def run_a_withdrawal(chain: Chain, seed: int) -> None:
     assert chain.submit(withdrawal, by=[signer("a/admin")]).committed
 
 
+def run_costly_blocks(chain: Chain, _seed: int) -> None:
+    """Blocks whose work, for replacing large records and for rules, exceeds the limit."""
+    paths = "abcdef"
+    chain.submit(create("t", set_("x", 0), model=MODEL))
+    for path in paths:
+        chain.submit(update("t", set_(path, bytes(220_000))))
+    emptied = [set_(path, 0) for path in paths]
+    assert chain.outcome(update("t", *emptied)) == "TOO_MUCH_REPLACED"
+    refused = [chain.sign(update("t", *emptied[:5], delete("none"))) for _ in range(4)]
+    assert chain.append(*refused)[-1].outcome == "BLOCK_FULL"
+    adopt(chain, "require x.all(a, x.all(b, a == b))")
+    sizes = (10, 60, 45, 45, 45, 45, 1)
+    made = [create(f"t{n}", set_("x", [1] * size), model=MODEL) for n, size in enumerate(sizes)]
+    assert chain.append(*map(chain.sign, made))[-1].outcome == "BLOCK_FULL"
+
+
 def chains() -> Iterator[dict[str, object]]:
     plans: dict[str, tuple[Callable[[], Chain], Callable[[Chain, int], object], int]] = {
         "twins": (lambda: populated(Recorded(LIMITS)), run_twins, 2),
@@ -69,6 +91,7 @@ def chains() -> Iterator[dict[str, object]]:
         "migrations": (lambda: populated(Recorded(LIMITS)), run_migrations, 1),
         "content": (lambda: populated(Recorded(LIMITS)), run_content, 2),
         "rules": (Recorded, run_rules, 2),
+        "costly blocks": (partial(Recorded, LITTLE_WORK), run_costly_blocks, 1),
         "hostile": (partial(founded, Recorded), run_everything, 3),
         "decisions": (partial(founded, Recorded), run_decisions, 2),
         "a withdrawal": (partial(founded, Recorded), run_a_withdrawal, 1),

@@ -11,11 +11,15 @@ from pathlib import Path
 
 import pytest
 
+from tests.lengths import endurance
+
 ROOT = Path(__file__).resolve().parents[3]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 NAME = f"twinledger-{VERSION}"
 WHEEL = f"{NAME}-py3-none-any.whl"
 GIT = "git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false"
+SOURCES = ["a release's wheel", "a tag", *endurance(full=[], soak=["a checkout"])]
+"""The rows of the page on installing. All but a wheel are compiled, which takes minutes."""
 
 
 def shell(command: str, folder: Path, programs: Path | None = None) -> tuple[int, str]:
@@ -107,7 +111,7 @@ class TestARealRelease:
         assert {f"{name}=={version}" for name, version in listed.items()} <= set(pinned)
         assert re.findall(r'file:|"/|/simple', text) == []
 
-    @pytest.mark.parametrize("source", ["a checkout", "a tag", "a release's wheel"])
+    @pytest.mark.parametrize("source", SOURCES)
     def test_the_documented_command_installs_a_client(
         self, released: Path, tmp_path: Path, source: str
     ) -> None:
