@@ -45,7 +45,7 @@ class Recorded(Both):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.entries: list[dict[str, object]] = []
+        self.entries: list[dict[str, str | int]] = []
 
     def execute(
         self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
