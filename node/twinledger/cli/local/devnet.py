@@ -44,18 +44,19 @@ _DIR = click.option(
 )
 
 
-_COLUMNS: Final = (
-    "NODE",
-    "MEMBER",
-    "PID",
-    "CLIENT ADDRESS",
-    "ROLE",
-    "ELECTION",
-    "HEIGHT",
-    "APPLIED",
-    "CERTIFIED",
-    "BLOCK HASH",
-)
+_COLUMNS: Final = {
+    "NODE": "name",
+    "ROLE": "role",
+    "ELECTION": "term",
+    "HEIGHT": "height",
+    "APPLIED": "applied_height",
+    "CERTIFIED": "certified_height",
+    "BLOCK HASH": "head",
+    "MEMBER": "member",
+    "PID": "pid",
+    "CLIENT ADDRESS": "client_address",
+}
+"""Each with its key in the JSON. Those that change come first: a narrow terminal cuts the rest."""
 
 
 @click.group(
@@ -285,12 +286,10 @@ def _print(net: Devnet, views: list[NodeView]) -> None:
 
 def _status_text(net: Devnet, views: list[NodeView]) -> str:
     layout = net.layout
-    unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("ELECTION"))
-    retired = [
-        (node.name, node.member, net.process(node).pid, None, "retired", *unreported)
-        for node in layout.retired
-    ]
-    table = table_text(_COLUMNS, [*map(_row, views), *retired])
+    status = to_json(layout, views)
+    nodes = [node | {"head": node["head"] and node["head"][:12]} for node in status["nodes"]]
+    nodes += [node | {"role": "retired"} for node in status["retired"]]
+    table = table_text([*_COLUMNS], ([*map(node.get, _COLUMNS.values())] for node in nodes))
     explorer = f"\nExplorer: {url}" if (url := net.mirror.url()) else ""
     return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{explorer}"
 
@@ -315,14 +314,6 @@ def _notes(views: list[NodeView]) -> Iterator[str]:
             yield f"{name} is on the ledger, but not in this devnet. To add its folder: {add}"
 
 
-def _row(view: NodeView) -> tuple[object, ...]:
-    fields = view.to_json()
-    reported = ("role", "term", "height", "applied_height", "certified_height")
-    head = fields["head"][:16] if fields["head"] else None
-    keys = ("name", "member", "pid", "client_address", *reported)
-    return (*(fields[key] for key in keys), head)
-
-
 async def _follow(folder: Path, *, live: bool) -> None:
     """Displays the live table until cancelled; without `live` it only waits."""
     if not live:
@@ -332,5 +323,5 @@ async def _follow(folder: Path, *, live: bool) -> None:
             net, views = await Devnet.open(folder).look()
             update_folder(folder, views)
             text = f"{_status_text(net, views)}\nCtrl-C takes everything down."
-            display.update(Text(text), refresh=True)
+            display.update(Text(text, no_wrap=True), refresh=True)
             await asyncio.sleep(_REFRESH_SECONDS)
