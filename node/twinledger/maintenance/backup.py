@@ -15,7 +15,6 @@ from typing import Final
 
 from twinledger.consensus import Entry, Index, NodeId, Persist
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name
 from twinledger.ledger.untrusted import excerpt
@@ -52,10 +51,13 @@ def write_backup(folder: Path, backup: Path) -> int:
         target.add_certificates(encode_certificates(raw for _, raw in stores.heads.changes()))
         if stores.log.oldest > 1:
             _copy_snapshot(copy.snapshots, target)
-        return target.add_entries(
+        height = target.add_entries(
             (entry_key(entry.index), encode_entry(entry))
             for entry in _newer_entries(stores, target.last)
         )
+        if (newest := stores.heads.newest) is not None:
+            target.add_newest_certificate(newest)
+        return height
 
 
 def _create_parent(backup: Path) -> Path:
@@ -101,7 +103,7 @@ def restore_backup(
         genesis = (backup / "genesis.json").read_bytes()
     except OSError as error:
         raise backup_invalid(f"{backup} holds no genesis.json") from error
-    if not paths.is_dir(backup / "blocks"):
+    if not BackupFolder(backup).exists:
         raise backup_invalid(f"{backup} has a genesis.json, but no folder of blocks")
     if not is_name(node_id):
         raise LedgerError(Code.CONFIG_INVALID, f"{excerpt(node_id)} is not a valid node id")

@@ -2,11 +2,13 @@
 
     genesis.json       the chain's genesis file
     certificates       the certificate of every change of the witnesses
+    newest-certificate the newest certificate of a head in the backup, where a recovery can begin
     snapshots/...      the newest snapshot, if the log does not reach back to genesis
     blocks/INDEX       log entries from an index on, in the chunk format of snapshots
 
-Every file is written atomically and never changes, except that `certificates` is replaced by a
-longer one. The blocks are linked by their rolling hashes; only a snapshot bridges a gap.
+Every file is written atomically and never changes, except that the two files of certificates are
+replaced by newer ones. The blocks are linked by their rolling hashes; only a snapshot bridges a
+gap.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,6 +19,7 @@ from typing import Final
 from twinledger.consensus import Entry, entry_hash
 from twinledger.consortium.files.genesis import chain_id
 from twinledger.files import paths
+from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import as_storage_failure
@@ -40,10 +43,29 @@ class BackupFolder:
         """The folder at `path` is created by `begin`."""
         self.path = path
         self._blocks = path / "blocks"
+        self._newest_certificate = path / "newest-certificate"
         self._snapshots = SnapshotFolder(path / "snapshots")
         self._copy: SnapshotFiles | None = None
         self._missing: dict[bytes, int] = {}
         """The numbers of the chunks that the snapshot's copy still lacks, by their hashes."""
+
+    @property
+    def exists(self) -> bool:
+        """Whether the path holds a backup. `blocks` is created first; a node's folder has none."""
+        return paths.is_dir(self._blocks)
+
+    @property
+    def newest_certificate(self) -> bytes | None:
+        """The newest certificate, not verified; None if no node had one.
+
+        Raises:
+            LedgerError: BACKUP_INVALID.
+        """
+        if not paths.exists(self._newest_certificate):
+            return None
+        raw = read_file(self._newest_certificate, Code.BACKUP_INVALID)
+        _certified_height(raw)
+        return raw
 
     @property
     def last_index(self) -> int:
@@ -79,12 +101,7 @@ class BackupFolder:
             StorageFailure: the disk refused.
         """
         with as_storage_failure(f"make the folder {self.path}"):
-            # `blocks` is created first, so every backup has it; a node's folder does not.
-            if (
-                paths.exists(self.path)
-                and not paths.is_dir(self._blocks)
-                and any(self.path.iterdir())
-            ):
+            if paths.exists(self.path) and not self.exists and any(self.path.iterdir()):
                 raise backup_invalid(f"{self.path} holds something other than a backup")
             self._blocks.mkdir(parents=True, exist_ok=True)
             genesis_file = self.path / "genesis.json"
@@ -105,6 +122,18 @@ class BackupFolder:
         by_size = {size_of(each): each for each in read_certificates(self.path)}
         by_size |= {size_of(each): each for each in decode_certificates(raw)}
         write_certificates(self.path, [by_size[size] for size in sorted(by_size)])
+
+    def add_newest_certificate(self, raw: bytes) -> None:
+        """Stores a certificate, unless the backup has a newer one or lacks the certified blocks.
+
+        Raises:
+            LedgerError: BACKUP_INVALID.
+            StorageFailure: the disk refused.
+        """
+        stored, snapshot = self.newest_certificate, self._snapshots.newest()
+        reached = max(self.last_index, snapshot.manifest.height if snapshot else 0)
+        if (_certified_height(stored) if stored else -1) < _certified_height(raw) <= reached:
+            write_durably(self._newest_certificate, raw)
 
     def begin_snapshot(self, manifest: bytes) -> None:
         """Starts or resumes copying a snapshot, reusing the chunks of those already stored.
@@ -193,6 +222,13 @@ def check_follows(previous: Entry | Position, entry: Entry) -> None:
     if entry.index != previous.index + 1 or entry.hash != expected:
         detail = f"the block of height {previous.index + 1} is missing, or of another history"
         raise backup_invalid(detail)
+
+
+def _certified_height(certificate: bytes) -> int:
+    try:
+        return size_of(certificate) - 1
+    except LedgerError as error:
+        raise backup_invalid(f"its newest certificate: {error.detail}") from error
 
 
 def _entries(chunk: bytes) -> Sequence[Entry]:

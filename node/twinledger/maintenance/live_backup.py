@@ -101,6 +101,8 @@ class BackupReceiver:
                 self._out.add_chunk(part.chunk)
             case "blocks":
                 self._out.add_blocks(part.blocks)
+            case "newest_certificate":
+                self._out.add_newest_certificate(part.newest_certificate)
             case "height":
                 self.height = part.height
             case _:

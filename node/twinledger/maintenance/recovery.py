@@ -4,6 +4,8 @@ The survivor's folder is never written to; everything is read from a working cop
 gets the log up to the fork, followed by the block that opens the new epoch. It belongs to another
 node, so it gets no vote, no head mark and no memory of peers. A fresh node without a survivor's
 folder starts with an empty log and catches up from its peers.
+
+A backup can stand for a survivor's folder: its working copy is restored from it and executed.
 """
 
 import json
@@ -12,6 +14,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from twinledger.client import Identity
 from twinledger.consensus import (
@@ -41,34 +44,37 @@ from twinledger.consortium.recovery.statement import (
     build_statement,
 )
 from twinledger.consortium.storing import check_new_node, find_endorsement
-from twinledger.credentials.key_files import AskPassphrase
-from twinledger.credentials.node_keys import check_public_keys, newest_log_key
+from twinledger.credentials.node_keys import check_public_keys
 from twinledger.execution.results import Block, Parent
-from twinledger.execution.step import step
+from twinledger.execution.step import genesis_block, step
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
-from twinledger.maintenance.backup import batches, log_entries
+from twinledger.maintenance.backup import batches, log_entries, restore_backup
+from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
-from twinledger.node.configuration import load
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.verify import at_fork
+from twinledger.proofs.verify import at_fork, verify
+from twinledger.storage.chain.set_changes import check_certified, set_changes
 from twinledger.storage.disk.room import RESERVE_BYTES
-from twinledger.storage.folder.copy import opened_copy
+from twinledger.storage.folder.copy import opened_copy, work_folder
 from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.storage.log.check import followers
 from twinledger.storage.log.records import Position
 from twinledger.storage.snapshots.files import SnapshotFiles
+from twinledger.storage.snapshots.set_certificates import complete_book
 from twinledger.storage.snapshots.switch import begin_with
 
 RECOVERY_FILE = "recovery.json"
+_BACKUP_ID: Final = NodeId("restored-for-a-recovery")
+"""The id in the working copy of a backup. No statement names it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +83,7 @@ class Survivor:
 
     folder: DataFolder
     stores: Stores
+    is_backup: bool = False
 
     @property
     def consortium(self) -> Consortium:
@@ -84,8 +91,8 @@ class Survivor:
         applied = self.stores.chain.applied_height
         if applied is None:
             detail = (
-                f"the folder of {self.folder.node_id} has executed no block; a restored backup"
-                " cannot stand for a surviving node (docs/operations/backup.md)"
+                f"the folder of {self.folder.node_id} has executed no block; if it is a restored"
+                " backup, name the backup itself"
             )
             raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
         return self.consortium_at(applied)
@@ -106,8 +113,10 @@ class Survivor:
     def _origin(self) -> str:
         return origin_of(self.folder.chain_id, self.consortium.epoch)
 
-    def statement(self) -> RecoveryStatement:
+    def statement(self, admin_of: MemberName | None = None) -> RecoveryStatement:
         """Returns the survivor's statement: the end of its log and its newest heads.
+
+        A backup is of no node. Its statement names the node of the member whose admin signs it.
 
         Raises:
             LedgerError: RECOVERY_OTHER_HISTORY, when the ledger has no such node.
@@ -117,11 +126,12 @@ class Survivor:
         in_epoch = signed is not None and signed.size > 0 and signed.origin == self._origin
         certificate = self.certificate
         newest = None if certificate is None else head_of(certificate)
+        member, node_id = self._node_of(admin_of) if self.is_backup else self._own_node()
         return RecoveryStatement(
             chain_id=self.folder.chain_id,
             epoch=self.consortium.epoch,
-            member=self._member(),
-            node_id=self.folder.node_id,
+            member=member,
+            node_id=node_id,
             log_height=log.last_index(),
             committed_height=_committed(self.stores),
             signed=StatedHead(signed.size, signed.root)
@@ -168,25 +178,73 @@ class Survivor:
         first = Genesis.parse(self.folder.genesis).consortium
         return Configuration(tuple(sorted(agreed_nodes(first))))
 
-    def _member(self) -> MemberName:
+    def _node_of(self, name: MemberName | None) -> tuple[MemberName, NodeId]:
+        """Returns a member's node at the newest certified head, where a recovery judges it."""
+        for member, node in self.consortium_at(_certified(self.stores)).nodes:
+            if member == name:
+                return member, node.node_id
+        detail = f"{name} has no node in this backup: let another member's admin sign"
+        raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
+
+    def _own_node(self) -> tuple[MemberName, NodeId]:
         for member, node in self.consortium.nodes:
             if node.node_id == self.folder.node_id:
-                return member
+                return member, node.node_id
         detail = f"the ledger has no node {self.folder.node_id} at the height of this folder"
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
 
 
 @contextmanager
 def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
-    """Opens a working copy of a stopped node's folder, and removes it afterwards.
+    """Opens a working copy of a stopped node's folder or of a backup, and removes it afterwards.
 
     Raises:
-        LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED.
+        LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED, BACKUP_INVALID.
         StorageFailure: the disk refused.
     """
-    with opened_copy(data, scratch) as (folder, stores):
-        _execute_committed(folder, stores)
-        yield Survivor(folder, stores)
+    backup = BackupFolder(data.resolve())
+    if backup.exists:
+        with _restored(backup, scratch) as old:
+            yield old
+    else:
+        with opened_copy(data, scratch) as (folder, stores):
+            _execute_committed(folder, stores)
+            yield Survivor(folder, stores)
+
+
+@contextmanager
+def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
+    """Restores a backup into a temporary folder, executes it, and checks its certificates."""
+    certificate = backup.newest_certificate
+    if certificate is None:
+        raise backup_invalid(f"{backup.path} holds no certified head")
+    with work_folder(backup.path, scratch) as temporary:
+        restore_backup(backup.path, temporary / "data", _BACKUP_ID, reserve_bytes=1)
+        with (
+            DataFolder.open(temporary / "data", min_free_bytes=1, reserve_bytes=1) as folder,
+            closing(folder.open_stores()) as stores,
+        ):
+            if stores.chain.applied_height is None:
+                stores.chain.apply(genesis_block(Genesis.parse(folder.genesis)))
+            elif stores.chain.applied_height > head_of(certificate).height:
+                raise backup_invalid("its snapshot is newer than its newest certified head")
+            stores.heads.note_newest(certificate)
+            _execute_committed(folder, stores)
+            old = Survivor(folder, stores, is_backup=True)
+            _check_certified(old, certificate)
+            yield old
+
+
+def _check_certified(old: Survivor, certificate: bytes) -> None:
+    """Raises BACKUP_INVALID unless the head is of this very chain, and provable from genesis."""
+    chain, height = old.stores.chain, head_of(certificate).height
+    certifiers = {change.height: change.certifier for change in set_changes(chain)}
+    try:
+        certifier = certifiers.get(height) or Consortium.decode(chain.consortium_at(height))
+        check_certified(certificate, certifier, chain, old.folder.chain_id)
+        verify(old.fork().proof, old.folder.chain_id)
+    except LedgerError as error:
+        raise backup_invalid(f"its certificates: {error.detail}") from error
 
 
 def _execute_committed(folder: DataFolder, stores: Stores) -> None:
@@ -194,18 +252,22 @@ def _execute_committed(folder: DataFolder, stores: Stores) -> None:
     chain, applied = stores.chain, stores.chain.applied_height
     if applied is None:
         return
-    parent = Parent.of(chain.header(applied))
+    parent, certified = Parent.of(chain.header(applied)), _certified(stores)
     for entry in log_entries(stores, applied, _committed(stores)):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
-        chain.apply(execution)
+        chain.apply(execution, certified)  # the fork's proof needs the certified state
         parent = execution.as_parent()
+    complete_book(stores.heads, chain, folder.chain_id, ())
+
+
+def _certified(stores: Stores) -> int:
+    newest = stores.heads.newest
+    return head_of(newest).height if newest is not None else 0
 
 
 def _committed(stores: Stores) -> int:
     """Returns the newest height known to be committed; a certified height is committed too."""
-    newest = stores.heads.newest
-    certified = head_of(newest).height if newest is not None else 0
-    return max(stores.committed, min(certified, stores.log.last_index()))
+    return max(stores.committed, min(_certified(stores), stores.log.last_index()))
 
 
 def begin_folder(
@@ -297,28 +359,27 @@ def _snapshot(old: Survivor) -> SnapshotFiles:
     return newest
 
 
-def make_statement(config: Path, admin: Identity | None, ask: AskPassphrase) -> SignedStatement:
-    """Returns a survivor's statement, signed by its log key or by an admin.
+def make_statement(data: Path, signer: Identity | MessageSigner) -> SignedStatement:
+    """Returns the statement of a survivor or a backup, signed by an admin or the node's log key.
 
     Raises:
-        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED; STATEMENT_INVALID if the key may not
-            sign for the node; the errors of key files.
+        LedgerError: those of `survivor`; STATEMENT_INVALID if the key may not sign for the node.
     """
-    settings = load(config)
     signers: dict[str, MessageSigner]
-    if admin is None:
-        signers = {LOG_LINE: newest_log_key(settings.keys.folder, ask)}
+    if isinstance(signer, Identity):
+        signers, member = {signer.name: signer.key}, MemberName(signer.name.partition("/")[0])
     else:
-        signers = {admin.name: admin.key}
-    with survivor(settings.node.data_dir) as old:
-        statement = old.statement()
+        signers, member = {LOG_LINE: signer}, None
+    with survivor(data) as old:
+        statement = old.statement(member)
         signed = SignedStatement.parse(build_statement(statement, signers))
-        signed.check(old.consortium.member(statement.member))
+        judged = old.consortium_at(_certified(old.stores)) if old.is_backup else old.consortium
+        signed.check(judged.member(statement.member))
     return signed
 
 
 def make_draft(
-    config: Path, statements: Sequence[SignedStatement], joins: Sequence[JoinFile]
+    data: Path, statements: Sequence[SignedStatement], joins: Sequence[JoinFile]
 ) -> RecoveryFile:
     """Returns the unsigned recovery that continues from a survivor's newest certified head.
 
@@ -326,7 +387,7 @@ def make_draft(
         LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED, NOT_CERTIFIED; the reason why the
             recovery is invalid.
     """
-    with survivor(load(config).node.data_dir) as old:
+    with survivor(data) as old:
         old.check_unused(joins)
         fork = old.fork()
         epoch, chain_id = old.consortium_at(fork.height).epoch + 1, old.folder.chain_id

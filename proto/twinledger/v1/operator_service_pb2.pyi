@@ -131,6 +131,7 @@ class BackupResponse(google.protobuf.message.Message):
     MANIFEST_FIELD_NUMBER: builtins.int
     CHUNK_FIELD_NUMBER: builtins.int
     BLOCKS_FIELD_NUMBER: builtins.int
+    NEWEST_CERTIFICATE_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     genesis: builtins.bytes
     """The genesis file with its signatures."""
@@ -144,6 +145,8 @@ class BackupResponse(google.protobuf.message.Message):
     """
     blocks: builtins.bytes
     """Log entries, ascending, each a record as in a snapshot's chunk."""
+    newest_certificate: builtins.bytes
+    """The node's newest certificate, if it has one: a note. The parts before it reach its head."""
     height: builtins.int
     """The last part: the height at which the backup ends."""
     def __init__(
@@ -154,11 +157,12 @@ class BackupResponse(google.protobuf.message.Message):
         manifest: builtins.bytes = ...,
         chunk: builtins.bytes = ...,
         blocks: builtins.bytes = ...,
+        newest_certificate: builtins.bytes = ...,
         height: builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["genesis", "certificates", "manifest", "chunk", "blocks", "height"] | None: ...
+    def HasField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "newest_certificate", b"newest_certificate", "part", b"part"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "newest_certificate", b"newest_certificate", "part", b"part"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["genesis", "certificates", "manifest", "chunk", "blocks", "newest_certificate", "height"] | None: ...
 
 global___BackupResponse = BackupResponse
 

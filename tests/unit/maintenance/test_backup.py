@@ -65,7 +65,7 @@ def test_a_restored_folder_is_refused_as_the_survivor_of_a_recovery(
 ) -> None:
     write_backup(data, tmp_path / "backup")
     path = restored(tmp_path / "backup", tmp_path / "new")
-    with survivor(path) as old, pytest.raises(LedgerError, match="a restored backup"):
+    with survivor(path) as old, pytest.raises(LedgerError, match="name the backup itself"):
         old.statement()
 
 

@@ -129,10 +129,8 @@ def test_a_fresh_node_with_a_key_that_was_replaced_long_ago_is_refused_before_an
         chain.change_witness_key(key)
     chain.stores.heads.note_newest(certificate(chain, chain.height))
     chain.close()
-    config = tmp_path / "node.toml"
-    config.write_text(f'[node]\nid = "{NODE}"\n[listen]\nclient = "h:1"\npeer = "h:2"\n')
     with refused(Code.KEY_USED):
-        make_draft(config, [], [join_file()])
+        make_draft(tmp_path / "data", [], [join_file()])
     # Somebody may have added it to the draft of another.
     with survivor(tmp_path / "data") as source:
         recovery = recovery_of(source)

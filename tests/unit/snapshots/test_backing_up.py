@@ -54,7 +54,9 @@ def test_it_is_the_backup_of_the_stopped_node_file_by_file(tmp_path: Path) -> No
     rotate(chain)
     chain.grow(30)
     chain.stores.heads.note_change(12, certificate(chain, 12))
+    chain.stores.heads.note_newest(newest := certificate(chain, 40))
     assert taken(chain, tmp_path / "running") == 41
+    assert BackupFolder(tmp_path / "running").newest_certificate == newest
     assert list(read_certificates(tmp_path / "running")) == of_changes(chain)
     chain.close()
     write_backup(tmp_path / "data", tmp_path / "stopped")

@@ -27,6 +27,7 @@ from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.keys import MessageSigner
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.recovery_files import (
     profile_of,
@@ -43,9 +44,8 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
 twinledger consortium recover sign recovery.json --key utility.admin.key
 twinledger consortium recover apply recovery.json --dir utility --genesis genesis.json
 """
-_CONFIG = click.option(
-    "--config", type=FILE, required=True, help="The survivor's node.toml. The node must be down."
-)
+_CONFIG = click.option("--config", type=FILE, help="The survivor's node.toml. It must be down.")
+_DATA = click.option("--data", type=DIRECTORY, help="Instead of --config: a backup.")
 
 
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
@@ -54,7 +54,7 @@ def recover() -> None:
 
     It works offline. As many members as must sign the ledger sign one recovery file. The ledger
     then goes on with fresh nodes and keys, from the newest state that enough members had signed and
-    a surviving node (a survivor) still has. The procedure is in docs/operations/quorum-loss.md.
+    a surviving node (a survivor) or a backup still has. See docs/operations/quorum-loss.md.
     """
 
 
@@ -64,19 +64,29 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 """
 )
 @_CONFIG
+@_DATA
 @click.option("--out", type=FILE, required=True, help="Where to write the statement.")
 @click.option(
     "--key",
     type=FILE,
     help="Sign with this key file of an admin of its member, not with the node's own key.",
 )
-def statement(config: Path, out: Path, key: Path | None) -> None:
-    """Writes a signed statement of how much of the ledger a surviving node has."""
+def statement(config: Path | None, data: Path | None, out: Path, key: Path | None) -> None:
+    """Writes a signed statement of how much of the ledger a surviving node or a backup has."""
+    from twinledger.credentials.node_keys import newest_log_key
     from twinledger.maintenance.recovery import make_statement
+    from twinledger.node.configuration import load
 
-    admin = Identity.load(key, ask_passphrase) if key else None
+    folder = _survivor_folder(config, data)
+    signer: Identity | MessageSigner
+    if key is not None:
+        signer = Identity.load(key, ask_passphrase)
+    elif config is not None:
+        signer = newest_log_key(load(config).keys.folder, ask_passphrase)
+    else:
+        raise click.UsageError("a backup holds no keys: name your admin's key file with --key")
     with storage_errors():
-        signed = make_statement(config, admin, ask_passphrase)
+        signed = make_statement(folder, signer)
     write_new_file(out, signed.raw)
     if wants_json():
         print_json(statement_json(signed))
@@ -94,6 +104,7 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
 )
 @click.argument("file", type=FILE)
 @_CONFIG
+@_DATA
 @click.option(
     "--statement",
     "statements",
@@ -111,18 +122,23 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
     help="A member's join file. Repeat it for several.",
 )
 def draft_file(
-    file: Path, config: Path, statements: tuple[Path, ...], joins: tuple[Path, ...]
+    file: Path,
+    config: Path | None,
+    data: Path | None,
+    statements: tuple[Path, ...],
+    joins: tuple[Path, ...],
 ) -> None:
-    """Drafts the recovery file, on the surviving node with the newest signed ledger.
+    """Drafts the recovery file, from the surviving node or backup with the newest signed ledger.
 
     Give every survivor's statement, and the join file of every member that brings a fresh node
     (made by `consortium join init --key` with the existing admin's key).
     """
     from twinledger.maintenance.recovery import make_draft
 
+    folder = _survivor_folder(config, data)
     signed = [SignedStatement.parse(read_file(each, Code.STATEMENT_INVALID)) for each in statements]
     with storage_errors():
-        recovery = make_draft(config, signed, [read_join_file(each) for each in joins])
+        recovery = make_draft(folder, signed, [read_join_file(each) for each in joins])
     write_new_file(file, recovery.raw)
     _print(recovery)
 
@@ -130,9 +146,7 @@ def draft_file(
 @recover.command(example="twinledger consortium recover sign recovery.json --key utility.admin.key")
 @click.argument("file", type=FILE)
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
-@click.option(
-    "--data", type=DIRECTORY, help="A survivor's data folder: to check for reused ids and keys."
-)
+@click.option("--data", type=DIRECTORY, help="A survivor's data folder, or a backup.")
 def sign(file: Path, key: Path, data: Path | None) -> None:
     """Signs a recovery for a member. Read it first with `show`.
 
@@ -170,7 +184,7 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 @click.argument("file", type=FILE)
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The folder from `join init`.")
 @click.option("--genesis", type=FILE, required=True, help="The genesis file.")
-@click.option("--data", type=DIRECTORY, help="A survivor's data folder, which stays as it is.")
+@click.option("--data", type=DIRECTORY, help="A survivor's data folder, or a backup; only read.")
 @listen_options
 def apply(
     file: Path,
@@ -229,6 +243,16 @@ def compare(file: Path, other: Path) -> None:
     if both:
         raise LedgerError(Code.RECOVERY_TWICE, ", ".join(both))
     print_answer({"signed_both": []}, "No member signed both.")
+
+
+def _survivor_folder(config: Path | None, data: Path | None) -> Path:
+    from twinledger.node.configuration import load
+
+    if config is not None and data is None:
+        return load(config).node.data_dir
+    if data is not None and config is None:
+        return data
+    raise click.UsageError("name a surviving node with --config, or a backup with --data")
 
 
 def _print(recovery: RecoveryFile) -> None:

@@ -65,7 +65,7 @@ def restore(source: Path, node_id: str, folder: Path) -> None:
     """Makes a new node's data folder from a backup.
 
     The folder can be audited at once. Its node votes only once it is on the ledger under its new
-    id, and never signs. After the loss of all nodes it is not enough: docs/operations/backup.md.
+    id, and never signs. After the loss of all nodes, see docs/operations/backup.md instead.
     """
     from twinledger.maintenance.backup import restore_backup
 

@@ -37,7 +37,7 @@ class BackupSender:
     _gate: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
 
     async def parts(self, request: BackupRequest) -> AsyncIterator[BackupResponse]:
-        """Yields genesis, certificates, a snapshot if one is needed, blocks, and the last height.
+        """Yields the parts of a backup, in the order in which `BackupResponse` lists them.
 
         Raises:
             LedgerError: OVERLOADED; SNAPSHOT_GONE; PRUNED when blocks were pruned during the
@@ -45,6 +45,8 @@ class BackupSender:
             StorageFailure: the disk cannot be read.
         """
         with self._gate:
+            # The certificate first, so that the blocks reach its head.
+            newest = await asyncio.to_thread(lambda: self.stores.heads.newest)
             log, last = self.stores.log, self.stores.committed
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
@@ -56,6 +58,8 @@ class BackupSender:
                 low, chunks = await asyncio.to_thread(self._blocks, low, last)
                 for chunk in chunks:
                     yield BackupResponse(blocks=chunk)
+            if newest is not None:
+                yield BackupResponse(newest_certificate=newest)
             yield BackupResponse(height=last)
 
     def _certificates(self, last: int) -> bytes:

@@ -1,0 +1,102 @@
+"""When every node is lost, a backup stands for the survivor of a recovery."""
+
+from pathlib import Path
+
+import pytest
+
+from scripts.benchmark.chain import NODE, Chain, admin_of
+from tests.unit.ledger.refusals import refused
+from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
+from tests.unit.maintenance.test_recovering import FRESH, certificate, join_file, opened
+from tests.unit.snapshots import test_set_certificates as rotating
+from twinledger.client import Identity
+from twinledger.consortium.members import load_consortium
+from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.ledger.errors import Code
+from twinledger.maintenance.backup import write_backup
+from twinledger.maintenance.backup_folder import BackupFolder
+from twinledger.maintenance.recovery import begin_folder, make_draft, make_statement, survivor
+from twinledger.storage.chain.store import KEPT_HEIGHTS
+from twinledger.storage.snapshots.set_certificates import write_certificates
+
+ADMIN = Identity(admin_of("utility").identity, admin_of("utility").key)
+
+
+def backed_up(chain: Chain, certified: int) -> Path:
+    """Certifies a height, closes the chain, and returns its backup."""
+    chain.stores.heads.note_newest(certificate(chain, certified + 1))
+    chain.close()
+    backup = chain.folder.path.with_name("backup")
+    write_backup(chain.folder.path, backup)
+    return backup
+
+
+def drafted(backup: Path) -> RecoveryFile:
+    return make_draft(backup, [make_statement(backup, ADMIN)], [join_file()])
+
+
+def test_a_new_epoch_begins_at_the_certified_head_of_a_backup(tmp_path: Path) -> None:
+    """The proof of that head leads through a change of the witnesses, and needs its certificate."""
+    chain = Chain.create(tmp_path / "data")
+    chain.grow(10)
+    rotating.rotate(chain)
+    chain.grow(4)
+    chain.stores.heads.note_newest(rotating.certificate(chain, 14))
+    change, backup = rotating.certificate(chain, 12), tmp_path / "backup"
+    chain.close()
+    write_backup(tmp_path / "data", backup)
+    with refused(Code.BACKUP_INVALID, "its certificates"):
+        make_statement(backup, ADMIN)
+    write_certificates(backup, [change])
+    recovery = drafted(backup).with_signature(admin_of("utility"))
+    assert [each.statement.node_id for each in recovery.statements] == [NODE]
+    assert list(recovery.may_be_lost) == [14, 15]
+    with survivor(backup) as old:
+        begin_folder(tmp_path / "fresh", old.folder.genesis, FRESH, recovery, old)
+    fresh = opened(tmp_path / "fresh")
+    assert (fresh.height, load_consortium(fresh.stores.chain).epoch) == (14, 1)
+    fresh.close()
+
+
+@pytest.mark.full
+def test_the_certified_state_is_kept_however_many_blocks_follow_it(tmp_path: Path) -> None:
+    chain = Chain.create(tmp_path / "data")
+    chain.grow(KEPT_HEIGHTS + 10)
+    assert drafted(backed_up(chain, 3)).fork.height == 3
+
+
+@pytest.mark.full
+def test_the_backup_of_a_pruned_node_serves_once_its_snapshot_is_certified(tmp_path: Path) -> None:
+    data = pruned(tmp_path / "data")
+    with refused(Code.BACKUP_INVALID, "its snapshot is newer"):
+        drafted(backed_up(Chain.open(data), 99))
+    backup = backed_up(Chain.open(data), 130)
+    recovery = drafted(backup).with_signature(admin_of("utility"))
+    with survivor(backup) as old:
+        assert begin_folder(tmp_path / "fresh", old.folder.genesis, FRESH, recovery, old) == 131
+
+
+def test_a_backup_keeps_the_newest_certificate_that_its_blocks_reach(tmp_path: Path) -> None:
+    chain = Chain.create(tmp_path / "data")
+    chain.grow(3)
+    backup = BackupFolder(backed_up(chain, 2))
+    chain = Chain.open(tmp_path / "data")
+    chain.grow(1)
+    for size in (2, 5):
+        backup.add_newest_certificate(certificate(chain, size))
+    assert backup.newest_certificate == certificate(chain, 3)
+    chain.close()
+
+
+def test_a_backup_without_a_certificate_of_its_own_history_is_refused(tmp_path: Path) -> None:
+    chain, other = Chain.create(tmp_path / "data"), Chain.create(tmp_path / "other")
+    chain.grow(3)
+    chain.close()
+    other.configuration()
+    write_backup(tmp_path / "data", tmp_path / "backup")
+    with refused(Code.BACKUP_INVALID, "no certified head"):
+        make_statement(tmp_path / "backup", ADMIN)
+    BackupFolder(tmp_path / "backup").add_newest_certificate(certificate(other, 2))
+    other.close()
+    with refused(Code.BACKUP_INVALID, "another history"):
+        make_statement(tmp_path / "backup", ADMIN)
