@@ -63,6 +63,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A member has signed two histories. See docs/operations/evidence.md.
+      - alert: TwinledgerNodeWarns
+        expr: twinledger_node_warnings > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node has warnings, which `twinledger node status` prints. See docs/operations/monitoring.md#warnings.
       - alert: TwinledgerPeerDisconnected
         expr: twinledger_node_peer_connected == 0
         for: 10m
