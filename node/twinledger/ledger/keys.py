@@ -87,7 +87,7 @@ def verify(public_key: bytes, message: bytes, signature: bytes) -> None:
 
 
 def check_public_key(public_key: bytes) -> None:
-    """Raises BAD_KEY for a public key under which no signature could ever be valid."""
+    """Raises BAD_KEY unless the key is a canonical point of the main group, and not its zero."""
     if len(public_key) != PUBLIC_KEY_SIZE:
         raise LedgerError(Code.BAD_KEY, f"a public key has {PUBLIC_KEY_SIZE} bytes")
     if not nacl.bindings.crypto_core_ed25519_is_valid_point(public_key):

@@ -1,6 +1,10 @@
 """Ed25519 keys, and what libsodium takes and refuses."""
 
+import tomllib
+from pathlib import Path
+
 import pytest
+from packaging.requirements import Requirement
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
@@ -66,3 +70,12 @@ def test_a_public_key_must_be_a_point_that_can_verify_something():
     for key in (b"", KEY.public_key[:31], small_order, not_canonical, bytes(32)):
         with refused(Code.BAD_KEY):
             check_public_key(key)
+
+
+def test_a_key_of_twice_the_groups_order_is_refused_by_every_pynacl_that_may_be_installed():
+    """PyNaCl up to 1.6.1 accepts it: such a node would admit an identity that others refuse."""
+    with refused(Code.BAD_KEY):
+        check_public_key(b"\x95" + b"\x99" * 31)
+    project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text())["project"]
+    [pynacl] = [Requirement(each) for each in project["dependencies"] if each.startswith("pynacl")]
+    assert list(pynacl.specifier.filter(["1.5.0", "1.6.0", "1.6.1"])) == []
