@@ -11,9 +11,12 @@ import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from hashlib import sha256, sha512
 from typing import Any
 
-from tests.unit.execution.chain import Chain, signer
+from nacl.bindings import crypto_core_ed25519_add
+
+from tests.unit.execution.chain import UTILITY, Chain, signer
 from tests.unit.execution.hostile import founded
 from tests.unit.execution.rule_traffic import RuleTraffic
 from tests.unit.execution.ruling import MODEL, adopt
@@ -33,11 +36,19 @@ from tests.unit.execution.twin_traffic import LIMITS, populated
 from tests.unit.ledger.wire import create, delete, set_, update
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
+from twinledger.ledger import domains
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.v1.governance_pb2 import Withdraw
-from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.operation_pb2 import AdmitIdentity, Operation
+from twinledger.v1.transaction_pb2 import SignedTransaction
 
 LITTLE_WORK = replace(DEFAULT_LIMITS, max_block_work=20_000)
+
+# Of Ed25519 (RFC 8032): the order of the main group, and three points.
+ORDER = 2**252 + 27742317777372353535851937790883648493
+BASE_POINT = b"\x58" + b"\x66" * 31
+ZERO_POINT = b"\x01" + bytes(31)
+POINT_OF_ORDER_2 = (2**255 - 20).to_bytes(32, "little")
 
 
 class Recorded(Both):
@@ -83,6 +94,44 @@ def run_costly_blocks(chain: Chain, _seed: int) -> None:
     assert chain.append(*map(chain.sign, made))[-1].outcome == "BLOCK_FULL"
 
 
+def group_signature(body: bytes, levels: int) -> bytes:
+    """Signs a body as one of a group, `levels` below the root."""
+    node = sha256(b"\x00" + sha256(domains.TRANSACTION + body).digest()).digest()
+    path = [sha256(bytes([level])).digest() for level in range(levels)]
+    for sibling in path:
+        node = sha256(b"\x01" + min(node, sibling) + max(node, sibling)).digest()
+    return b"\x02" + UTILITY.key.sign(domains.SIGN_GROUP + node) + b"".join(path)
+
+
+def chosen_signature(body: bytes, point: bytes, nonce: int, surplus: int = 0) -> bytes:
+    """Signs a body with a chosen R (`point`) and r (`nonce`), and adds `surplus` to S."""
+    secret = int.from_bytes(sha512(UTILITY.key.seed).digest()[:32], "little")
+    secret = secret & (2**254 - 8) | 2**254
+    hashed = sha512(point + UTILITY.key.public_key + domains.SIGN_TRANSACTION + body).digest()
+    scalar = (nonce + int.from_bytes(hashed, "little") * secret) % ORDER
+    return point + (scalar + surplus).to_bytes(32, "little")
+
+
+def run_signatures(chain: Chain, _seed: int) -> None:
+    """Group signatures, and the signatures and the key on which libraries of Ed25519 disagree."""
+    mixed_point = crypto_core_ed25519_add(BASE_POINT, POINT_OF_ORDER_2)
+    cases: list[tuple[Callable[[bytes], bytes], bool]] = [
+        *((partial(group_signature, levels=levels), 1 <= levels <= 6) for levels in range(8)),
+        (lambda body: group_signature(body, 2)[:-32], False),
+        (lambda body: b"\x03" + group_signature(body, 2)[1:], False),
+        (partial(chosen_signature, point=BASE_POINT, nonce=1), True),
+        (partial(chosen_signature, point=BASE_POINT, nonce=1, surplus=ORDER), False),
+        (partial(chosen_signature, point=ZERO_POINT, nonce=0), False),  # OpenSSL accepts it
+        (partial(chosen_signature, point=mixed_point, nonce=1), False),  # valid if multiplied by 8
+    ]
+    for number, (sign, valid) in enumerate(cases):
+        body = SignedTransaction.FromString(chain.sign(create(f"t{number}"))).body
+        signed = SignedTransaction(body=body, signatures=[sign(body)])
+        assert chain.append(signed.SerializeToString())[0].committed == valid, number
+    admission = AdmitIdentity(identity="utility/mixed", public_key=mixed_point, role="ROLE_DEVICE")
+    assert chain.outcome(Operation(admit_identity=admission)) == "BAD_KEY"
+
+
 def chains() -> Iterator[dict[str, object]]:
     plans: dict[str, tuple[Callable[[], Chain], Callable[[Chain, int], object], int]] = {
         "twins": (lambda: populated(Recorded(LIMITS)), run_twins, 2),
@@ -96,6 +145,7 @@ def chains() -> Iterator[dict[str, object]]:
         "decisions": (partial(founded, Recorded), run_decisions, 2),
         "a withdrawal": (partial(founded, Recorded), run_a_withdrawal, 1),
         "a busy day": (partial(founded, Recorded), run_a_busy_day, 1),
+        "signatures": (Recorded, run_signatures, 1),
     }
     for name, (begin, run, seeds) in plans.items():
         for seed in range(seeds):
