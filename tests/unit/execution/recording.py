@@ -37,9 +37,10 @@ from tests.unit.ledger.wire import create, delete, set_, update
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 from twinledger.ledger import domains
+from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.v1.governance_pb2 import Withdraw
-from twinledger.v1.operation_pb2 import AdmitIdentity, Operation
+from twinledger.v1.operation_pb2 import ROLE_DEVICE, AdmitIdentity, Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 LITTLE_WORK = replace(DEFAULT_LIMITS, max_block_work=20_000)
@@ -105,6 +106,7 @@ def group_signature(body: bytes, levels: int) -> bytes:
 
 def chosen_signature(body: bytes, point: bytes, nonce: int, surplus: int = 0) -> bytes:
     """Signs a body with a chosen R (`point`) and r (`nonce`), and adds `surplus` to S."""
+    assert isinstance(UTILITY.key, SigningKey)
     secret = int.from_bytes(sha512(UTILITY.key.seed).digest()[:32], "little")
     secret = secret & (2**254 - 8) | 2**254
     hashed = sha512(point + UTILITY.key.public_key + domains.SIGN_TRANSACTION + body).digest()
@@ -128,7 +130,7 @@ def run_signatures(chain: Chain, _seed: int) -> None:
         body = SignedTransaction.FromString(chain.sign(create(f"t{number}"))).body
         signed = SignedTransaction(body=body, signatures=[sign(body)])
         assert chain.append(signed.SerializeToString())[0].committed == valid, number
-    admission = AdmitIdentity(identity="utility/mixed", public_key=mixed_point, role="ROLE_DEVICE")
+    admission = AdmitIdentity(identity="utility/mixed", public_key=mixed_point, role=ROLE_DEVICE)
     assert chain.outcome(Operation(admit_identity=admission)) == "BAD_KEY"
 
 
