@@ -49,7 +49,8 @@ def microseconds(time: datetime | Timestamp | int) -> int:
     if isinstance(time, Timestamp):
         return time.us
     if time.tzinfo is None:
-        raise LedgerError(Code.BAD_VALUE, f"{time.isoformat()} has no time zone")
+        detail = f"{time.isoformat()} has no time zone; give it one, as datetime.now(UTC) does"
+        raise LedgerError(Code.BAD_VALUE, detail)
     return (time - EPOCH) // timedelta(microseconds=1)
 
 

@@ -1,10 +1,13 @@
 """The blocking client: the same calls, the same results, from any thread."""
 
+import asyncio
 import inspect
 import pickle
 import shutil
 import threading
 from collections.abc import AsyncGenerator, Iterator
+from concurrent.futures import Future
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, get_args, get_origin
 
@@ -35,6 +38,7 @@ from twinledger.client.blocking.generated import (
     SyncOperatedNode,
     SyncTwins,
 )
+from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.identities import Identities
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.twins import Twins
@@ -215,6 +219,28 @@ def test_a_closed_client_says_so_and_leaves_no_stream_behind(
         with pytest.raises(LedgerError, match="has been closed"):
             call()
     del abandoned  # an error in its cleanup would be a warning, and so fail the test
+
+
+def test_a_thread_that_waits_in_a_stream_is_told_that_the_client_was_closed() -> None:
+    waiting = threading.Event()
+
+    async def quiet() -> AsyncGenerator[None, None]:
+        waiting.set()
+        await asyncio.Event().wait()
+        yield
+
+    with LoopThread() as thread, thread.enter(nullcontext()):
+        outcome: Future[BaseException] = Future()
+
+        def watch() -> None:
+            try:
+                next(thread.iterate(quiet()))
+            except LedgerError as error:
+                outcome.set_result(error)
+
+        threading.Thread(target=watch, daemon=True).start()
+        waiting.wait()
+    assert "has been closed" in str(outcome.result(timeout=60))
 
 
 def test_a_forgotten_with_is_answered_with_the_right_form() -> None:

@@ -5,11 +5,12 @@ import inspect
 import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import CancelledError
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
 from itertools import islice
-from typing import Any, Final, Generic, NoReturn, Self, TypeVar
+from typing import Any, Final, Generic, NoReturn, Self, TypeVar, cast
 
-from twinledger.client.connection.failures import client_closed
+from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
@@ -33,6 +34,8 @@ class LoopThread:
         )
         self._thread.start()
         self._streams: set[AsyncGenerator[Any, None]] = set()
+        self._waiting: set[asyncio.Task[Any]] = set()
+        """The tasks in which threads wait for a stream's next item."""
 
     def __enter__(self) -> Self:
         return self
@@ -57,10 +60,11 @@ class LoopThread:
 
     async def _close_streams(self) -> None:
         """Closes the streams that callers left unfinished, while their connections are open."""
-        for stream in self._streams.copy():
-            if not getattr(stream, "ag_running", False):  # otherwise another thread waits for it
-                self._streams.discard(stream)
-                await stream.aclose()
+        streams = self._streams.copy()
+        self._streams.clear()
+        await cancel_and_wait(*self._waiting)
+        for stream in streams:
+            await stream.aclose()
 
     def run(self, awaitable: Awaitable[Result]) -> Result:
         """Runs an awaitable on the loop and returns its result; BAD_REQUEST once it is closed."""
@@ -80,17 +84,29 @@ class LoopThread:
         """Yields the items of an asynchronous generator that runs on the loop."""
         self._streams.add(items)
         try:
-            while items in self._streams:
+            while True:
                 try:
-                    item = self.run(_next(items))
+                    item = self.run(self._next(items))
                 except StopAsyncIteration:
                     return
+                except CancelledError:  # another thread has closed the client
+                    raise client_closed() from None
                 yield item
-            raise client_closed()  # an end would pass for a complete list
         finally:
             if items in self._streams and not self._loop.is_closed():
                 self._streams.discard(items)
                 self.run(items.aclose())
+
+    async def _next(self, items: AsyncGenerator[Item, None]) -> Item:
+        """Calls `anext` in the loop's thread; only then does the loop know the generator."""
+        if items not in self._streams:
+            raise client_closed()  # an end would pass for a complete list
+        task = cast("asyncio.Task[Any]", asyncio.current_task())
+        self._waiting.add(task)
+        try:
+            return await anext(items)
+        finally:
+            self._waiting.discard(task)
 
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[TransactionInput]
@@ -134,11 +150,6 @@ class LoopThread:
 
 async def _awaited(awaitable: Awaitable[Result]) -> Result:
     return await awaitable
-
-
-async def _next(items: AsyncGenerator[Item, None]) -> Item:
-    """Calls `anext` in the loop's thread; only then does the loop know the generator."""
-    return await anext(items)
 
 
 def _chunk(source: Iterator[Item], room: int) -> list[Item]:

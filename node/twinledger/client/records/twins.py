@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from twinledger.client.operations import Operation
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor
-from twinledger.client.wire import PropertyValue, from_message
+from twinledger.client.samples import Samples
+from twinledger.client.wire import PropertyValue, batch_values, from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import (
@@ -271,8 +272,8 @@ class TwinUpdate:
     Attributes:
         twin_id: The twin.
         version: Its version after the update.
-        operation: The protobuf message, as signed or as a rule generated it; `kind` and `changes`
-            are easier to read.
+        operation: The protobuf message, as signed or as a rule generated it; `kind`, `changes`
+            and `samples` are easier to read.
         operation_index: The operation's position in its transaction, from 0.
         origin: The authors, the time and the position in the chain.
         cursor: Where to resume after processing this update. If more updates of the same
@@ -312,17 +313,32 @@ class TwinUpdate:
             LedgerError: ACCESS_DENIED if the operation is entirely withheld, so that an update
                 with unknown changes never passes for one without any.
         """
+        kind = self._readable_kind()
+        if self.opened is not None and self.opened.has_value:
+            top, _, path = self.opened.path.partition("/")
+            return (ChangedProperty(path, Section(top), Action.SET, self.opened.value),)
+        changes = getattr(getattr(self.operation, kind), "changes", ())
+        return tuple(map(ChangedProperty.from_message, changes))
+
+    @property
+    def samples(self) -> dict[str, Samples]:
+        """The samples that a `record` added, by series; else empty. Raises as `changes` does."""
+        self._readable_kind()
+        recorded: dict[str, Samples] = {}
+        for batch in self.operation.record.batches:
+            samples = recorded.setdefault(batch.series, Samples())
+            samples.times_us += batch.times_us
+            samples.values += batch_values(batch)
+        return recorded
+
+    def _readable_kind(self) -> str:
         if self.kind is None:
             detail = (
                 f"the changes of version {self.version} of {self.twin_id} are withheld;"
                 " check update.withheld first, and read the twin with twins.get instead"
             )
             raise LedgerError(Code.ACCESS_DENIED, detail)
-        if self.opened is not None and self.opened.has_value:
-            top, _, path = self.opened.path.partition("/")
-            return (ChangedProperty(path, Section(top), Action.SET, self.opened.value),)
-        changes = getattr(getattr(self.operation, self.kind), "changes", ())
-        return tuple(map(ChangedProperty.from_message, changes))
+        return self.kind
 
     @classmethod
     def from_message(

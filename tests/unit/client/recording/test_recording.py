@@ -1,6 +1,7 @@
 """`twins.record` keeps the order and the limits, and accounts for every sample when it fails."""
 
 from dataclasses import replace
+from datetime import datetime
 
 import pytest
 
@@ -14,12 +15,21 @@ from tests.unit.client.recording.recorded import (
     counting,
     samples_in,
 )
-from twinledger.client import Code, Identity, LedgerError, RecordingError, Samples
+from twinledger.client import (
+    Code,
+    Identity,
+    LedgerError,
+    RecordingError,
+    Samples,
+    TwinUpdate,
+    operations,
+)
 from twinledger.client.connection import ledger_time
 from twinledger.client.sending.recording import operations_of, pack
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.execution.prepare import prepare
 from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
+from twinledger.v1 import twin_service_pb2
 
 SMALL = replace(DEFAULT_LIMITS, max_transaction_bytes=RANGES["max_transaction_bytes"][0])
 
@@ -128,3 +138,19 @@ async def test_one_by_one_each_time_has_a_transaction_and_each_series_keeps_its_
         *([("flow", value)] for value in (3.0, 3.0, 2.0)),
         [("level", 4.0)],
     ]
+
+
+def test_an_update_has_the_samples_that_it_recorded_and_a_withheld_one_says_so() -> None:
+    recorded = {
+        "flow": Samples([EIGHT_US, EIGHT_US + HOUR_US], [1.5, 2.5]),  # a batch for each hour
+        "state": Samples([EIGHT_US], ["on"]),
+    }
+    message = twin_service_pb2.TwinUpdate(operation=operations.record("pump-7", recorded))
+    assert TwinUpdate.from_message(message).samples == recorded
+    with pytest.raises(LedgerError, match="withheld"):
+        _ = TwinUpdate.from_message(twin_service_pb2.TwinUpdate(withheld=True)).samples
+
+
+def test_a_time_without_a_zone_is_refused_with_the_remedy() -> None:
+    with pytest.raises(LedgerError, match=r"datetime\.now\(UTC\)"):
+        Samples([datetime.fromisoformat("2026-03-01T08:00")], [1.5])
