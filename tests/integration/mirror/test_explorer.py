@@ -191,6 +191,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     expect(dialog.get_by_role("heading")).to_have_text("Proven")
     expect(dialog).to_contain_text("Not proven: who recorded the samples")
     expect(dialog).to_contain_text("Not proven: its rank")
+    expect(dialog.get_by_text("signed this ledger state")).to_have_text(re.compile(r"^\d of the"))
     dialog.get_by_role("button", name="Close").press("Tab")
     expect(dialog.locator("summary")).to_be_focused()
     with page.expect_download() as download:
@@ -207,6 +208,7 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1250")
+    expect(page.locator("main")).not_to_contain_text("certified by")  # the proof has its own count
     expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
     expect(card(page, "History")).to_contain_text("admin of utility added an access rule")

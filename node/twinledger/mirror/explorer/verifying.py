@@ -97,12 +97,9 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         with Tag("p", text=before):
             elements.text(stressed, "name")
             elements.text(after)
-    if brief and not checked.gap:
-        Tag("p", text=signed)
-    else:
-        Tag("p", text=f"{shortened(main, _SENTENCE_MAX)} {signed}")
-        for sentence in others[:_SENTENCES_MAX]:
-            Tag("p", text=shortened(sentence, _SENTENCE_MAX))
+    sentences = [signed] if brief and not checked.gap else [main, signed, *others[:_SENTENCES_MAX]]
+    for sentence in sentences:  # apart, or "version 6." and "4 of the 4" would read as 6.4
+        Tag("p", text=shortened(sentence, _SENTENCE_MAX))
     if checked.remark:
         Tag("p", text=checked.remark)
     stated = 1 if brief else _LIMITS_STATED

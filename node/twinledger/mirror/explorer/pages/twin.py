@@ -20,7 +20,7 @@ from twinledger.mirror.explorer.pages import (
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import chain, consortium, history, menus, twins
+from twinledger.mirror.reading import history, menus, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
@@ -31,10 +31,8 @@ _SETTLED_S: Final = 0.6
 """The slider rests this long before the node is asked for a proof."""
 
 
-def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, str]:
-    signed = len(chain.block(view, view.height).certified_by)
-    certified = f"certified by {signed} of {len(consortium.current(view).members)}"
-    return twins.get(view, twin_id), menus.span(view, twin_id), certified
+def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None]:
+    return twins.get(view, twin_id), menus.span(view, twin_id)
 
 
 def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
@@ -71,8 +69,8 @@ def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    newest, span, certified = await visit.ask(_opening, visit.request.path_params["twin"])
-    _heading(visit, newest, certified)
+    newest, span = await visit.ask(_opening, visit.request.path_params["twin"])
+    _heading(visit, newest)
     page = _TwinPage(visit, newest, span)
     await page.move()
     await page.predictions.reload()
@@ -80,11 +78,11 @@ async def show(visit: Visit) -> None:
     visit.follow(page.keep_up)
 
 
-def _heading(visit: Visit, twin: TwinDetail, certified: str) -> None:
+def _heading(visit: Visit, twin: TwinDetail) -> None:
     heading = frame.heading(twin.id, above=frame.section("Twins"))
     with heading.badges:
         elements.badge(words.kind(twin.model, twin.owner)).set(title=twin.model)
-        elements.badge(certified, "proven")
+        elements.badge("certified", "proven")  # no count: a proof may have further signatures
         if twin.retired:
             elements.badge("retired", "attention")
     with heading.actions:

@@ -140,7 +140,8 @@ def points(chart: Chart, *, extremes: bool = False) -> list[tuple[int, float | N
 def _caption(chart: Chart) -> str:
     count = sum(each.count for each in chart.buckets)
     low, high = min(each.min for each in chart.buckets), max(each.max for each in chart.buckets)
-    caption = f"{plural(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
+    lowest = f"{words.number(low)} to " if low < high else ""
+    caption = f"{plural(count, 'reading')}, {lowest}{words.value(high, chart.unit)}"
     if count > len(chart.buckets):
         caption += f", drawn as means over {words.duration(chart.every_us)}"
     return f"{caption}."
