@@ -116,10 +116,11 @@ def calls_of(ledger: Ledger | SyncLedger) -> Iterator[Callable[..., Any]]:
 
 def other_calls() -> Iterator[Callable[..., Any]]:
     yield from (client.connect, client.connect_sync)
+    parts_of_prove = ("answers", "prove_trace", "verified", "with_opening")
     for module in (operations, proofs):
         for name, function in inspect.getmembers(module, inspect.isfunction):
             is_own = function.__module__ == module.__name__ and not name.startswith("_")
-            if is_own and name not in ("answers", "verified", "with_opening"):  # parts of `prove`
+            if is_own and name not in parts_of_prove:
                 yield function
     built = (client.Identity, client.Cursor, client.Profile, client.SignedTransaction)
     yield from built

@@ -1079,7 +1079,7 @@ class SyncPredictions:
         assumptions: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Records how unusual a series' readings were; the arguments are those of `forecast`.
+        """Records how unusual a series' samples were; the arguments are those of `forecast`.
 
         See `Predictions.anomaly`.
         """
