@@ -92,3 +92,15 @@ def check_public_key(public_key: bytes) -> None:
         raise LedgerError(Code.BAD_KEY, f"a public key has {PUBLIC_KEY_SIZE} bytes")
     if not nacl.bindings.crypto_core_ed25519_is_valid_point(public_key):
         raise LedgerError(Code.BAD_KEY, "it is no point of the curve's main group")
+
+
+def check_library() -> None:
+    """Raises CONFIG_INVALID if libsodium accepts keys that other nodes refuse (CVE-2025-69277).
+
+    PyNaCl's version does not settle this: it can be built against the system's libsodium.
+    """
+    if nacl.bindings.crypto_core_ed25519_is_valid_point(b"\x95" + b"\x99" * 31):
+        raise LedgerError(
+            Code.CONFIG_INVALID,
+            "PyNaCl uses a libsodium that has CVE-2025-69277; install its wheel, 1.6.2 or later",
+        )

@@ -22,6 +22,7 @@ from twinledger.credentials.key_files import AskPassphrase, passphrase_of_enviro
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
+from twinledger.ledger.keys import check_library
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
 from twinledger.node.listening.event_loop import EventLoop
@@ -100,6 +101,7 @@ def run(
     raise_limit()
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     try:
+        check_library()
         with DataFolder.open(
             configuration.node.data_dir,
             min_free_bytes=configuration.storage.min_free_mib << 20,

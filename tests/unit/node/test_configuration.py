@@ -1,6 +1,8 @@
 """Settings are checked before anything is opened, and every fault names its key."""
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -93,3 +95,17 @@ def test_the_page_on_nodes_shows_every_setting_and_its_default(tmp_path: Path) -
         assert f"[{section}" in documented
         settings = getattr(field.annotation, "model_fields", {}).keys() - {"root"}
         assert settings <= documented, section
+
+
+def test_a_node_does_not_start_with_a_libsodium_that_accepts_more_keys(tmp_path):
+    path = tmp_path / "node.toml"
+    path.write_text(GOOD)
+    program = (
+        "import nacl.bindings, pathlib, sys, twinledger.node.main\n"
+        "nacl.bindings.crypto_core_ed25519_is_valid_point = lambda key: True\n"
+        "sys.exit(twinledger.node.main.run(pathlib.Path(sys.argv[1])))"
+    )
+    command = [sys.executable, "-c", program, path]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, "CVE-2025-69277" in done.stderr) == (78, True), done.stderr
+    assert not (tmp_path / "data").exists()
