@@ -29,7 +29,7 @@ MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 
 TOUR = {
     "3-record-samples": ("samples", "/twins/pump-7", 728, None),
-    "4-let-a-rule-act": ("rule", "/rules/utility/service", 1052, None),
+    "4-let-a-rule-act": ("rule", "/rules/utility/service", 1100, None),
     "8-use-it-from-python": ("verify", "/twins/pump-7", 700, "flow"),
 }
 """What is photographed after a section of the tour: file, page, height, and a button to press."""
