@@ -2,14 +2,16 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
+from functools import partial
+from typing import Any
 
 import pytest
 
 from tests.unit.client import clock
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Refusal, Silence
-from tests.unit.client.looped import looped
+from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from twinledger.client import (
     Code,
@@ -46,6 +48,78 @@ async def test_many_transactions_take_few_messages_and_each_has_one_outcome(
     assert all(outcome.receipt.committed for outcome in outcomes)
     assert node.ledger.height == 500
     assert len(node.messages) < 100
+
+
+@pytest.mark.parametrize(
+    ("count", "text", "messages"),
+    [(300, "", [256, 44]), (3, "x" * 700_000, [1, 1, 1])],
+    ids=["in transactions", "in bytes"],
+)
+@looped
+async def test_a_message_is_bounded(
+    node: FakeNode, identity: Identity, count: int, text: str, messages: list[int]
+) -> None:
+    update = operations.update_twin("pump-7", [operations.set_property("text", text)])
+    async with (
+        connect(node.address, insecure=True, verify=False, identity=identity) as ledger,
+        ledger.pipeline(wait=Wait.NONE) as many,
+    ):
+        many.add(ledger.sign_many([update] * count))
+        many.end()
+        while await many.take():
+            pass
+    assert node.messages[: len(messages)] == messages
+
+
+@looped
+async def test_the_next_node_gets_what_has_no_outcome_once_and_in_order(
+    nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first transaction is waiting for its delay when the stream is lost."""
+    monkeypatch.setattr(pipeline, "LATE_SECONDS", TIMEOUT_S)
+    first, second = nodes(2)
+    first.steps.append(Refusal("POOL_FULL", retry_after_us=5_000_000))
+    first.hang_up_after.append(2)
+    async with connect(
+        [first.address, second.address], insecure=True, verify=False, identity=identity
+    ) as ledger:
+        given = ledger.sign_many(updates(4))
+        assert all([o.receipt.committed async for o in ledger.submit_many(given)])
+    assert second.received == [given[position].raw for position in (0, 2, 3)]
+
+
+@looped
+async def test_one_that_is_in_flight_is_not_sent_again_when_an_earlier_delay_ends(
+    nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pipeline, "LATE_SECONDS", TIMEOUT_S)
+    first, second = nodes(2)
+    first.steps.append(Refusal("STOPPING"))
+    second.steps.append(Silence())
+    delayed: list[Callable[[], None]] = []
+    loop = asyncio.get_running_loop()
+    call_later = loop.call_later
+
+    def hold_back(delay: float, callback: Callable[..., None], *arguments: Any) -> object:
+        if isinstance(getattr(callback, "__self__", None), pipeline.Pipeline):
+            delayed.append(partial(callback, *arguments))
+            return None
+        return call_later(delay, callback, *arguments)
+
+    monkeypatch.setattr(loop, "call_later", hold_back)
+    addresses = [first.address, second.address]
+    async with (
+        connect(addresses, insecure=True, verify=False, identity=identity) as ledger,
+        ledger.pipeline() as many,
+    ):
+        given = ledger.sign_many(updates(2))
+        many.add(given[:1])
+        await until(lambda: bool(second.received))
+        (end_delay,) = delayed
+        end_delay()
+        many.add(given[1:])
+        await many.take()
+    assert second.received == [each.raw for each in given]
 
 
 @looped

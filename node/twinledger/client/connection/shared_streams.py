@@ -1,4 +1,4 @@
-"""Carries the transactions of concurrent calls over one `SubmitStream` to each node.
+"""Carries the transactions of concurrent calls and of `submit_many` over one stream to each node.
 
 A gRPC call costs both sides several times as much as the transaction in it. So a busy client writes
 whatever is waiting into one message, and hands each result to the call that waits for it. Nothing
@@ -6,7 +6,7 @@ here retries: a stream is only another means for one attempt, and its failure is
 attempt on it.
 
 A node reserves room for a stream as long as it is open, so only a busy client has one. If the
-node has no room for a stream, the client makes single calls for a while.
+node has no room for a stream, concurrent calls are made singly for a while.
 """
 
 import asyncio
@@ -61,9 +61,20 @@ class Streamed:
         woken: Done when there is an answer, or when none came within SLOW_SECONDS.
         sequence: Its number on the stream; None until it is written.
         message: The number of the message that carries it, once it is written.
+        on_answer: If set, it gets the answer instead, so that no task has to wait for it.
     """
 
-    __slots__ = ("answer", "message", "raw", "sent_at", "sequence", "stream", "wait_for", "woken")
+    __slots__ = (
+        "answer",
+        "message",
+        "on_answer",
+        "raw",
+        "sent_at",
+        "sequence",
+        "stream",
+        "wait_for",
+        "woken",
+    )
 
     def __init__(self, stream: "_Stream", raw: bytes, wait_for: pb.WaitFor.ValueType) -> None:
         self.stream: _Stream = stream
@@ -74,6 +85,15 @@ class Streamed:
         self.message: int = 0
         self.answer: pb.SubmitResult | LedgerError | None = None
         self.woken: asyncio.Future[None] = stream.loop.create_future()
+        self.on_answer: Callable[[pb.SubmitResult | LedgerError], None] | None = None
+
+    def set_answer(self, answer: pb.SubmitResult | LedgerError) -> None:
+        """Hands the answer to whoever waits for it."""
+        if self.on_answer is not None:
+            self.on_answer(answer)
+        else:
+            self.answer = answer
+            self.wake()
 
     def wake(self) -> None:
         """Wakes the caller, unless it is awake or was cancelled."""
@@ -98,9 +118,7 @@ class Streamed:
             self.forget()
         if isinstance(self.answer, LedgerError):
             raise self.answer
-        if self.answer.HasField("error"):
-            raise from_message(self.answer.error)
-        return self.answer.status
+        return status_in(self.answer)
 
     def forget(self) -> None:
         """Ends the attempt. The transaction is not written any more, and its answer is ignored."""
@@ -108,6 +126,13 @@ class Streamed:
             self.stream.unwritten.pop(self, None)
         else:
             self.stream.written.pop(self.sequence, None)
+
+
+def status_in(result: pb.SubmitResult) -> pb.TransactionStatus:
+    """Returns the status in a node's result, or raises the node's refusal."""
+    if result.HasField("error"):
+        raise from_message(result.error)
+    return result.status
 
 
 def _failure_of(streamed: Streamed, failure: LedgerError) -> LedgerError:
@@ -173,8 +198,7 @@ class _Stream:
         if failure.code is Code.OVERLOADED:
             self._had_no_room()
         for streamed in chain(self.written.values(), self.unwritten):
-            streamed.answer = _failure_of(streamed, failure)
-            streamed.wake()
+            streamed.set_answer(_failure_of(streamed, failure))
         self.written.clear()
         self.unwritten.clear()
 
@@ -227,8 +251,8 @@ class _Stream:
             for result in response.results:
                 streamed = self.written.pop(result.sequence, None)
                 if streamed is not None:
-                    self._heard_at, streamed.answer = now, result
-                    streamed.wake()
+                    self._heard_at = now
+                    streamed.set_answer(result)
 
 
 class SharedStreams:

@@ -1,32 +1,23 @@
-"""Sends many transactions at once: a bounded window over `SubmitStream`, many per message.
+"""Sends many transactions at once: a bounded window over the client's stream to one node.
 
-`add` puts transactions in, and `take` returns their results, in any order. A lost stream is
-reopened at the next node, and every transaction without a result is sent again, byte for byte.
-After a temporary refusal a transaction is sent again when its delay has passed. A message carries
-whatever is queued when the stream becomes writable; no timer sets its size.
+`add` puts transactions in, and `take` returns their results, in any order. When the stream is lost,
+every transaction without a result is sent to the next node, in order and byte for byte. After a
+temporary refusal a transaction is sent again when its delay has passed.
 """
 
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Sequence
-from typing import TYPE_CHECKING, Annotated, Final, Self, TypeAlias
-
-import grpc.aio
+from functools import partial
+from typing import Annotated, Final, Self, TypeAlias
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import READ_LATER
 from twinledger.client.connection.attempts import LATE_SECONDS, Pauses, Refusals
-from twinledger.client.connection.failures import (
-    RETRYABLE,
-    FinalStatus,
-    Rejected,
-    cancel_and_wait,
-    from_answer,
-    from_message,
-    is_unread,
-)
+from twinledger.client.connection.failures import RETRYABLE, Rejected, cancel_and_wait, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, sign_together
@@ -35,11 +26,6 @@ from twinledger.client.sending.window import Item, TransactionResult, Window
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
 from twinledger.v1 import ledger_service_pb2
-
-if TYPE_CHECKING:
-    Call = grpc.aio.StreamStreamCall[
-        ledger_service_pb2.SubmitStreamRequest, ledger_service_pb2.SubmitStreamResponse
-    ]
 
 _CHECK_SECONDS: Final = 0.25
 """How often deadlines and late nodes are checked, and so how late they may be noticed."""
@@ -80,6 +66,7 @@ class Pipeline:
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
         self._wait = wait
+        self._wait_for = wait.to_message()
         self._timeout_seconds = (
             session.timeout_seconds if timeout_seconds is None else timeout_seconds
         )
@@ -88,8 +75,8 @@ class Pipeline:
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
         self._probing = False
         self._node: RemoteNode | None = None
-        self._leave_node = asyncio.Event()
-        self._to_send = asyncio.Event()
+        """The node that transactions are sent to; None between two nodes."""
+        self._node_left = asyncio.Event()
         self._changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -100,6 +87,7 @@ class Pipeline:
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        self._withdraw_all()
         # `_wait_for_change` has already raised any task's error to the caller.
         await cancel_and_wait(*self._tasks)
         for task in self._settling:
@@ -117,15 +105,14 @@ class Pipeline:
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
-        self._window.add(transactions, time.monotonic() + self._timeout_seconds)
-        self._to_send.set()
+        for item in self._window.add(transactions, time.monotonic() + self._timeout_seconds):
+            self._send(item)
         if self._window.ready:
             self._changed.set()
 
     def end(self) -> None:
         """Declares that nothing more will be added."""
         self._ended = True
-        self._to_send.set()
         self._changed.set()
 
     async def wait_room(self) -> None:
@@ -143,7 +130,7 @@ class Pipeline:
         Raises:
             LedgerError: nothing can be sent any more. Every added transaction has had its result.
         """
-        while not self._window.ready and not self._complete:
+        while not self._window.ready and (self._window.unsettled or not self._ended):
             await self._wait_for_change()
         return self.take_ready()
 
@@ -152,10 +139,6 @@ class Pipeline:
         results = self._window.take()
         self._changed.set()
         return results
-
-    @property
-    def _complete(self) -> bool:
-        return self._ended and not self._window.unsettled
 
     async def _wait_for_change(self) -> None:
         if self._broken is not None:
@@ -177,10 +160,9 @@ class Pipeline:
         while True:
             await asyncio.sleep(_CHECK_SECONDS)
             now = time.monotonic()
-            settled = self._window.settled
             self._window.give_up(now, self._last_failure)
-            if self._window.settled != settled:
-                self._note_settled()
+            if self._window.ready:
+                self._changed.set()
             oldest = self._window.oldest_sent
             if oldest and now - oldest.sent_at > LATE_SECONDS and not self._probing:
                 self._probing = True
@@ -204,97 +186,63 @@ class Pipeline:
         finally:
             self._probing = False
         if item.sent_at == sent_at:
-            self._leave_node.set()
-
-    def _note_settled(self) -> None:
-        self._changed.set()
-        if self._complete:
-            # Wake the writer, so that it closes the stream.
-            self._to_send.set()
+            self._leave_node()
 
     async def _run(self) -> None:
+        """Sends everything without a result to one node, and to the next when that one is left."""
         pauses = Pauses(self._session.nodes)
-        while not self._complete:
-            node = self._refusals.next()
+        while True:
+            node = self._node = self._refusals.next()
             settled = self._window.settled
-            failure = await self._one_stream(node)
-            if failure is None:
-                return
-            self._refusals.note(node, failure)
+            self._node_left.clear()
+            for item in self._window.unsettled.values():
+                self._send(item)
+            await self._node_left.wait()
+            self._withdraw_all()
+            self._refusals.note(node, self._last_failure)
             if self._window.settled > settled:
                 pauses.reset()
-            self._last_failure = failure
             self._session.nodes.demote(node)
-            await asyncio.sleep(pauses.next(failure))
+            await asyncio.sleep(pauses.next(self._last_failure))
 
-    async def _one_stream(self, node: RemoteNode) -> LedgerError | None:
-        """Uses one stream until it fails, and returns the failure; None once all are settled."""
-        final_status = FinalStatus()
-        # The type stubs only know the variant that takes an iterator.
-        call = final_status.of(node.ledger.SubmitStream())  # type: ignore[call-arg]
-        sent: dict[int, Item] = {}
-        self._node = node
-        self._leave_node.clear()
-        reader = asyncio.create_task(self._read(call, sent, node))
-        writer = asyncio.create_task(self._write(call, sent))
-        leaving = asyncio.create_task(self._leave_node.wait())
-        try:
-            await asyncio.wait((reader, leaving), return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            end, *_ = await cancel_and_wait(reader, writer, leaving)
-            call.cancel()
-            failure = None
-            if isinstance(end, Exception):
-                failure = from_answer(final_status.instead_of(end), node.address)
-            self._window.stream_lost(failure if failure and is_unread(failure) else None)
-            self._to_send.set()
-        if failure is not None:
-            return failure
-        if self._complete:
-            return None
-        reason = (
-            "was abandoned: it accepts no transactions, or withholds outcomes"
-            if self._leave_node.is_set()
-            else "hung up"
-        )
-        return LedgerError(Code.CONNECTION_LOST, f"{node.address} {reason}")
-
-    async def _write(self, call: "Call", sent: dict[int, Item]) -> None:
-        sequence = 0
-        while not self._complete:
-            items = self._window.next_message()
-            if not items:
-                self._to_send.clear()
-                await self._to_send.wait()
-                continue
-            for item in items:
-                item.sent_at = item.sent_at or time.monotonic()
-                sent[sequence] = item
-                sequence += 1
-            request = ledger_service_pb2.SubmitStreamRequest(
-                transactions=[item.transaction.raw for item in items],
-                wait_for=self._wait.to_message(),
+    def _leave_node(self, failure: LedgerError | None = None) -> None:
+        """Stops sending to the current node; `failure` is that of its stream, if it failed."""
+        if self._node is not None:
+            detail = "was abandoned: it accepts no transactions, or withholds outcomes"
+            self._last_failure = failure or LedgerError(
+                Code.CONNECTION_LOST, f"{self._node.address} {detail}"
             )
-            await call.write(request)
-        await call.done_writing()
+            self._node = None
+            self._node_left.set()
 
-    async def _read(self, call: "Call", sent: dict[int, Item], node: RemoteNode) -> None:
-        async for response in call:
-            self._refusals.overrule(node)
-            for result in response.results:
-                item = sent.pop(result.sequence, None)
-                if item is not None:
-                    self._take_result(item, result, node)
-            self._note_settled()
+    def _withdraw_all(self) -> None:
+        self._node = None
+        for item in self._window.unsettled.values():
+            item.withdraw()
 
-    def _take_result(
-        self, item: Item, result: ledger_service_pb2.SubmitResult, node: RemoteNode
+    def _send(self, item: Item) -> None:
+        """Sends an item, unless it is settled, is in flight, or must wait for the next node."""
+        node = self._node
+        if node is None or item.streamed or item.position not in self._window.unsettled:
+            return
+        item.transaction.deliveries.begin()
+        item.sent_at = item.sent_at or time.monotonic()
+        item.streamed = self._session.streams.send(node, item.transaction.raw, self._wait_for)
+        item.streamed.on_answer = partial(self._take_answer, item, node)
+
+    def _take_answer(
+        self, item: Item, node: RemoteNode, answer: ledger_service_pb2.SubmitResult | LedgerError
     ) -> None:
+        item.streamed = None
+        if isinstance(answer, LedgerError):
+            item.transaction.deliveries.end(answer)
+            self._leave_node(answer)
+            return
+        self._refusals.overrule(node)
         try:
-            if result.WhichOneof("result") == "error":
-                raise from_message(result.error)
-            status = status_of(item.transaction, result.status, self._wait)
-        except LedgerError as failure:
+            status = status_of(item.transaction, status_in(answer), self._wait)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            failure = from_answer(error, node.address)
             if failure.code in RETRYABLE:
                 item.transaction.deliveries.end(failure)
                 self._send_again(item, failure)
@@ -341,7 +289,7 @@ class Pipeline:
         counts only once the others are being asked: a deadline or cancellation before then leaves
         the outcome open.
         """
-        self._window.refused(item, refusal)
+        item.note_refusal(refusal)
         item.sent_at = 0.0
         try:
             async with self._at_once:
@@ -356,7 +304,7 @@ class Pipeline:
                 )
             self._settle(item, status, None)
             if node is self._node and refusal.code not in RETRYABLE:
-                self._leave_node.set()
+                self._leave_node()
         except Rejected as error:
             status = TransactionStatus(item.transaction.id, Stage.REJECTED, error.receipt)
             self._settle(item, status, error)
@@ -367,18 +315,14 @@ class Pipeline:
         self, item: Item, status: TransactionStatus | None, error: LedgerError | None
     ) -> None:
         self._window.settle(item, status, error)
-        self._note_settled()
+        self._changed.set()
 
     def _send_again(self, item: Item, refusal: LedgerError) -> None:
-        self._window.refused(item, refusal)
+        item.note_refusal(refusal)
         if refusal.code in _NODE_UNAVAILABLE:
-            self._leave_node.set()
+            self._leave_node()
         delay = max(refusal.retry_after_us / 1e6, _SEND_AGAIN_SECONDS_MIN)
-        asyncio.get_running_loop().call_later(delay, self._queue_again, item)
-
-    def _queue_again(self, item: Item) -> None:
-        self._window.queue_again(item)
-        self._to_send.set()
+        asyncio.get_running_loop().call_later(delay, self._send, item)
 
 
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.
