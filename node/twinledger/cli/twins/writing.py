@@ -319,12 +319,12 @@ async def _stage(
 @click.command(cls=ExampledCommand, example="twinledger twin relate pump-7 feeds tank-1 --devnet D")
 @click.argument("source")
 @click.argument("name")
-@click.argument("target")
+@click.argument("other", metavar="TARGET")
 @expected_version_option
 @submits
-def relate(source: str, name: str, target: str, expected_version: int | None) -> Operation:
+def relate(source: str, name: str, other: str, expected_version: int | None) -> Operation:
     """Links one twin to another by a relationship NAME, such as feeds."""
-    return operations.relate(source, name, target, expected_version=expected_version)
+    return operations.relate(source, name, other, expected_version=expected_version)
 
 
 @click.command(
@@ -332,12 +332,12 @@ def relate(source: str, name: str, target: str, expected_version: int | None) ->
 )
 @click.argument("source")
 @click.argument("name")
-@click.argument("target")
+@click.argument("other", metavar="TARGET")
 @expected_version_option
 @submits
-def unrelate(source: str, name: str, target: str, expected_version: int | None) -> Operation:
+def unrelate(source: str, name: str, other: str, expected_version: int | None) -> Operation:
     """Removes a relationship."""
-    return operations.unrelate(source, name, target, expected_version=expected_version)
+    return operations.unrelate(source, name, other, expected_version=expected_version)
 
 
 @click.command(
