@@ -9,7 +9,7 @@ which neither votes nor signs until the members admit it.
 import shutil
 from collections.abc import Iterator
 from contextlib import closing
-from itertools import islice
+from itertools import islice, takewhile
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name
 from twinledger.ledger.untrusted import excerpt
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
+from twinledger.node.snapshots.backup import snapshot_to_back_up
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy, refuse_within
@@ -50,7 +51,7 @@ def write_backup(folder: Path, backup: Path) -> int:
         target.begin(copy.genesis)
         target.add_certificates(encode_certificates(raw for _, raw in stores.heads.changes()))
         if stores.log.oldest > 1:
-            _copy_snapshot(copy.snapshots, target)
+            _copy_snapshot(stores, copy.snapshots, target)
         height = target.add_entries(
             (entry_key(entry.index), encode_entry(entry))
             for entry in _newer_entries(stores, target.last)
@@ -83,17 +84,24 @@ def log_entries(stores: Stores, after: int, last: int) -> Iterator[Entry]:
         after = page[-1].index
 
 
-def _copy_snapshot(snapshots: SnapshotFolder, target: BackupFolder) -> None:
-    newest = snapshots.newest()
+def _copy_snapshot(stores: Stores, snapshots: SnapshotFolder, target: BackupFolder) -> None:
+    newest = snapshot_to_back_up(snapshots, stores.log.oldest, stores.heads.newest)
     if newest is None:
         raise backup_invalid("the log does not reach back to genesis, and there is no snapshot")
     target.add_snapshot(newest)
 
 
 def restore_backup(
-    backup: Path, path: Path, node_id: NodeId, *, reserve_bytes: int = RESERVE_BYTES
+    backup: Path,
+    path: Path,
+    node_id: NodeId,
+    *,
+    up_to: int | None = None,
+    reserve_bytes: int = RESERVE_BYTES,
 ) -> int:
     """Creates a new node's data folder from a backup; returns the last height in its log.
+
+    Snapshots and blocks above the height `up_to` are left out.
 
     Raises:
         LedgerError: BACKUP_INVALID; CONFIG_INVALID, for a path or an id that is taken.
@@ -115,10 +123,13 @@ def restore_backup(
     try:
         (path / "head.mark").unlink()  # a restored node has no right to sign
         _restore_certificates(backup, path)
-        newest = SnapshotFolder(backup / "snapshots").newest()
+        newest = SnapshotFolder(backup / "snapshots").newest(up_to)
         if newest is not None:
             begin_with(path, genesis, newest)
-        return _fill_log(backup, path, reserve_bytes)
+        entries = BackupFolder(backup).entries()
+        if up_to is not None:
+            entries = takewhile(lambda entry: entry.index <= up_to, entries)
+        return _fill_log(entries, path, reserve_bytes)
     except BaseException:
         shutil.rmtree(path)
         raise
@@ -135,7 +146,7 @@ def _restore_certificates(backup: Path, path: Path) -> None:
             book.note_change(size_of(raw), raw)
 
 
-def _fill_log(backup: Path, path: Path, reserve_bytes: int) -> int:
+def _fill_log(stored: Iterator[Entry], path: Path, reserve_bytes: int) -> int:
     with (
         DataFolder.open(path, reserve_bytes=reserve_bytes) as folder,
         closing(folder.open_stores()) as stores,
@@ -143,14 +154,14 @@ def _fill_log(backup: Path, path: Path, reserve_bytes: int) -> int:
         log = stores.log
         last = log.last_index()
         previous = Position(last, log.term(last), log.hash(last))
-        for entries in batches(_entries_after(backup, previous)):
+        for entries in batches(_entries_after(stored, previous)):
             log.write(Persist(1, None, None, entries, entries[-1].index, ()))
         return int(log.last_index())
 
 
-def _entries_after(backup: Path, previous: Position) -> Iterator[Entry]:
+def _entries_after(stored: Iterator[Entry], previous: Position) -> Iterator[Entry]:
     """Yields the entries after a position, each checked against its rolling hash."""
-    for entry in BackupFolder(backup).entries():
+    for entry in stored:
         if entry.index <= previous.index:
             continue
         check_follows(previous, entry)

@@ -3,7 +3,7 @@
     genesis.json       the chain's genesis file
     certificates       the certificate of every change of the witnesses
     newest-certificate the newest certificate of a head in the backup, where a recovery can begin
-    snapshots/...      the newest snapshot, if the log does not reach back to genesis
+    snapshots/...      the newest snapshots, if the log does not reach back to genesis
     blocks/INDEX       log entries from an index on, in the chunk format of snapshots
 
 Every file is written atomically and never changes, except that the two files of certificates are
@@ -93,6 +93,12 @@ class BackupFolder:
         newest = self._snapshots.newest()
         return newest.manifest.id if newest is not None else b""
 
+    @property
+    def snapshot_height(self) -> int:
+        """The height of the newest complete snapshot in the backup; 0 if there is none."""
+        newest = self._snapshots.newest()
+        return newest.manifest.height if newest is not None else 0
+
     def begin(self, genesis: bytes) -> None:
         """Creates the folder, or checks that it is a backup of the same chain.
 
@@ -130,8 +136,7 @@ class BackupFolder:
             LedgerError: BACKUP_INVALID.
             StorageFailure: the disk refused.
         """
-        stored, snapshot = self.newest_certificate, self._snapshots.newest()
-        reached = max(self.last_index, snapshot.manifest.height if snapshot else 0)
+        stored, reached = self.newest_certificate, max(self.last_index, self.snapshot_height)
         if (_certified_height(stored) if stored else -1) < _certified_height(raw) <= reached:
             write_durably(self._newest_certificate, raw)
 
@@ -168,7 +173,7 @@ class BackupFolder:
             StorageFailure: the disk refused.
         """
         if files.manifest.id != self.snapshot_id:
-            self._snapshots.adopt(self._snapshots.copy(files))
+            self._adopt(self._snapshots.copy(files))
 
     def add_blocks(self, chunk: bytes) -> int:
         """Stores log entries that follow the stored ones; returns the last index.
@@ -209,7 +214,13 @@ class BackupFolder:
 
     def _adopt_if_whole(self, copy: SnapshotFiles) -> None:
         if not self._missing:
-            self._snapshots.adopt(copy)
+            self._adopt(copy)
+
+    def _adopt(self, copy: SnapshotFiles) -> None:
+        """Keeps the snapshot that a recovery needs: the new one's certificate may never come."""
+        stored = self.newest_certificate
+        needed = self._snapshots.newest(_certified_height(stored)) if stored else None
+        self._snapshots.adopt(copy, keep=needed)
 
 
 def check_follows(previous: Entry | Position, entry: Entry) -> None:

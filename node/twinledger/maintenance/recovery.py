@@ -172,9 +172,8 @@ class Survivor:
         logged = self.stores.log.configuration_at(Index(height))
         if logged is not None:
             return logged
-        newest = self.folder.snapshots.newest()
-        if newest is not None and newest.manifest.height < self.stores.log.oldest:
-            return Configuration.decode(newest.manifest.configuration)
+        if self.stores.log.oldest > 1:  # it is in a pruned entry, and so in every later snapshot
+            return Configuration.decode(_snapshot(self, height).manifest.configuration)
         first = Genesis.parse(self.folder.genesis).consortium
         return Configuration(tuple(sorted(agreed_nodes(first))))
 
@@ -219,20 +218,31 @@ def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
     if certificate is None:
         raise backup_invalid(f"{backup.path} holds no certified head")
     with work_folder(backup.path, scratch) as temporary:
-        restore_backup(backup.path, temporary / "data", _BACKUP_ID, reserve_bytes=1)
+        _restore(backup, head_of(certificate).height, temporary / "data")
         with (
             DataFolder.open(temporary / "data", min_free_bytes=1, reserve_bytes=1) as folder,
             closing(folder.open_stores()) as stores,
         ):
             if stores.chain.applied_height is None:
                 stores.chain.apply(genesis_block(Genesis.parse(folder.genesis)))
-            elif stores.chain.applied_height > head_of(certificate).height:
-                raise backup_invalid("its snapshot is newer than its newest certified head")
             stores.heads.note_newest(certificate)
             _execute_committed(folder, stores)
             old = Survivor(folder, stores, is_backup=True)
             _check_certified(old, certificate)
             yield old
+
+
+def _restore(backup: BackupFolder, certified: int, path: Path) -> None:
+    """Restores a backup so that its log leads to the certified height."""
+    # A backup that broke off has a snapshot above that height, and perhaps a gap before it.
+    up_to = certified if backup.snapshot_height > certified else None
+    try:
+        restore_backup(backup.path, path, _BACKUP_ID, up_to=up_to, reserve_bytes=1)
+    except LedgerError as error:
+        if up_to is None:
+            raise
+        detail = f"its snapshot is newer than its newest certified head, and {error.detail}"
+        raise backup_invalid(detail) from error
 
 
 def _check_certified(old: Survivor, certificate: bytes) -> None:
@@ -297,7 +307,7 @@ def begin_folder(
     entries = iter(()) if old is None else _inherited_entries(old, recovery)
     DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
     if old is not None and old.stores.log.oldest > 1:
-        begin_with(path, genesis, _snapshot(old))
+        begin_with(path, genesis, _snapshot(old, recovery.fork.height))
     with (
         DataFolder.open(path, min_free_bytes=1, reserve_bytes=reserve_bytes) as folder,
         closing(folder.open_stores()) as stores,
@@ -318,9 +328,8 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
     if log.oldest - 1 > fork:
         detail = f"the folder's oldest block is {log.oldest}, above the fork at {fork}"
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
-    if log.oldest > 1 and _snapshot(old).manifest.height > fork:
-        detail = f"the folder's snapshot is of a height above the fork at {fork}"
-        raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
+    if log.oldest > 1:
+        _snapshot(old, fork)  # refuses before a folder is created
     opening = None
     if applied >= fork:
         if header_hash(old.stores.chain.header_bytes(fork)) != recovery.fork.header_hash:
@@ -351,10 +360,11 @@ def _write(stores: Stores, entries: tuple[Entry, ...]) -> None:
     stores.log.write(Persist(1, hard_state, None, entries, newest.index, ()))
 
 
-def _snapshot(old: Survivor) -> SnapshotFiles:
-    newest = old.folder.snapshots.newest()
+def _snapshot(old: Survivor, fork: int) -> SnapshotFiles:
+    """Returns the newest snapshot from which the survivor's log leads to the fork."""
+    newest = old.folder.snapshots.newest(fork)
     if newest is None or newest.manifest.height < old.stores.log.oldest - 1:
-        detail = "the folder's log begins late, and it has no snapshot"
+        detail = f"the folder's log begins late, and it has no snapshot up to the fork at {fork}"
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
     return newest
 

@@ -16,14 +16,28 @@ from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.intake import Gate
 from twinledger.storage.folder.data_folder import Stores
+from twinledger.storage.heads.records import size_of
 from twinledger.storage.log.records import encode_entry, entry_key
-from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import CHUNK_BYTES, encode_chunks
 from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 MAX_BACKUPS: Final = 2
 """Backups being sent at the same time."""
+
+
+def snapshot_to_back_up(
+    snapshots: SnapshotFolder, oldest: int, certificate: bytes | None
+) -> SnapshotFiles | None:
+    """Returns the newest snapshot; a certified one if the log, which begins at `oldest`, allows.
+
+    A recovery can begin only from a snapshot at or below the backup's certified head.
+    """
+    certified = snapshots.newest(size_of(certificate) - 1) if certificate else None
+    if certified is not None and certified.manifest.height >= oldest - 1:
+        return certified
+    return snapshots.newest()
 
 
 @dataclass(slots=True)
@@ -51,7 +65,7 @@ class BackupSender:
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
             if log.oldest > 1:
-                async for part in self._snapshot(request.snapshot_id):
+                async for part in self._snapshot(request.snapshot_id, newest):
                     yield part
             low = max(request.after_height + 1, log.oldest)
             while low <= last:
@@ -67,12 +81,14 @@ class BackupSender:
             raw for size, raw in self.stores.heads.changes() if size <= last + 1
         )
 
-    async def _snapshot(self, known: bytes) -> AsyncIterator[BackupResponse]:
-        """Yields the newest snapshot, which a pruned log needs, without chunks the caller has.
+    async def _snapshot(
+        self, known: bytes, certificate: bytes | None
+    ) -> AsyncIterator[BackupResponse]:
+        """Yields the snapshot that a pruned log needs, without chunks the caller has.
 
         `known` is the id of the caller's newest snapshot. Successive snapshots share most chunks.
         """
-        newest = self.snapshots.newest()
+        newest = snapshot_to_back_up(self.snapshots, self.stores.log.oldest, certificate)
         if newest is None:
             raise LedgerError(Code.SNAPSHOT_GONE, "the node has no snapshot to begin with")
         if newest.manifest.id == known:

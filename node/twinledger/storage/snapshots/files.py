@@ -216,15 +216,17 @@ class SnapshotFolder:
         if self._is_full is not None and self._is_full():
             raise LedgerError(Code.DISK_LOW, "there is no room for a snapshot")
 
-    def newest(self) -> SnapshotFiles | None:
-        """Returns the newest complete snapshot with a valid manifest.
+    def newest(self, up_to: int | None = None) -> SnapshotFiles | None:
+        """Returns the newest complete snapshot with a valid manifest, up to a height if given.
 
         Raises:
             StorageFailure: the disk failed or is full.
         """
         for path in reversed(self.whole()):
             with suppress(LedgerError):  # a damaged one must not prevent a start; audits report it
-                return _opened(path)
+                files = _opened(path)
+                if up_to is None or files.manifest.height <= up_to:
+                    return files
         return None
 
     def check(self) -> Iterator[tuple[str, LedgerError]]:
@@ -308,8 +310,10 @@ class SnapshotFolder:
         path = self._path / "incoming" / snapshot_id.hex()
         return SnapshotFiles.open(path) if paths.exists(path / _MANIFEST) else None
 
-    def adopt(self, snapshot: SnapshotFiles) -> SnapshotFiles:
+    def adopt(self, snapshot: SnapshotFiles, keep: SnapshotFiles | None = None) -> SnapshotFiles:
         """Adds a complete snapshot to those that are served, and deletes old and damaged ones.
+
+        `keep` is not deleted for being old.
 
         Raises:
             StorageFailure: the disk failed or is full.
@@ -322,8 +326,9 @@ class SnapshotFolder:
                 snapshot.path.rename(path)
                 sync_directory(self._path)
             whole = self.whole()
+            surplus = [each for each in whole[:-KEPT] if keep is None or each != keep.path]
             for old in whole:
-                if old in whole[:-KEPT] or paths.exists(old / _DAMAGED):
+                if old in surplus or paths.exists(old / _DAMAGED):
                     shutil.rmtree(old)
         return SnapshotFiles(path, snapshot.manifest)
 
