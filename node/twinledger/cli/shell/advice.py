@@ -34,6 +34,12 @@ def remember_options(ctx: click.Context) -> None:
     ctx.meta[_OPTIONS] = {name: value for name, value in options.items() if value}
 
 
+def forget_option(name: str) -> None:
+    """Keeps an option that was wrong out of the advice."""
+    if (ctx := click.get_current_context(silent=True)) is not None:
+        ctx.meta.get(_OPTIONS, {}).pop(name, None)
+
+
 def remember_identity(name: str) -> None:
     """Keeps the name of the identity that signs, which only its key file knows."""
     click.get_current_context().meta[_IDENTITY] = name

@@ -6,13 +6,15 @@ from contextlib import contextmanager
 
 import click
 
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import completed, forget_option
 from twinledger.cli.shell.output import wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
 
 def report(error: LedgerError) -> None:
     """Writes an error to standard error."""
+    if error.code is Code.NO_SUCH_NODE:
+        forget_option("--node")
     if wants_json():
         click.echo(json.dumps(error_json(error)), err=True)
     else:

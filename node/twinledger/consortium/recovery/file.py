@@ -185,7 +185,8 @@ def _check_consistent(recovery: RecoveryFile, lost: Any) -> None:
         statement = each.statement
         if (statement.chain_id, statement.epoch) != (recovery.chain_id, recovery.epoch - 1):
             raise _JSON.refusal(
-                f"the statement of {statement.node_id} is of another chain or epoch"
+                f"the statement of {statement.node_id} is of another chain or epoch: its epoch is"
+                f" {statement.epoch}, and this recovery ends epoch {recovery.epoch - 1}"
             )
     newest = newest_certified(recovery.statements)
     if newest is None or (newest.size, newest.root) != (recovery.fork.size, recovery.fork.root):

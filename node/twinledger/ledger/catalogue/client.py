@@ -47,7 +47,8 @@ CLIENT: dict[Code, Entry] = {
     ),
     Code.NO_SUCH_NODE: Entry(
         "There is no such node",
-        f"Choose one that the message lists, or {Step.SHOW_CONSORTIUM}.",
+        f"Choose one that the message lists. {Step.SHOW_CONSORTIUM} lists all; one that came later"
+        " needs a fresh profile.",
         MISSING,
     ),
     Code.STILL_RUNNING: Entry(

@@ -160,7 +160,8 @@ RECOVERY: dict[Code, Entry] = {
     Code.STATEMENT_INVALID: Entry(
         "The surviving node's statement is damaged, was altered, or is not from the node that it"
         " names",
-        f"Make it again on that node: {Step.WRITE_STATEMENT}.",
+        f"Make it again on that node: {Step.WRITE_STATEMENT}. For a backup, use --data, and --key"
+        " with a key that was an admin's when the backup was made.",
         INVALID,
     ),
     Code.RECOVERY_INVALID: Entry(

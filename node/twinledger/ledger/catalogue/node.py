@@ -84,7 +84,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.DATA_IN_USE: Entry(
         "Another process uses the node's data",
-        "Stop the other process, or give this node a data folder of its own.",
+        "Stop the node that runs in this folder. A second node needs a data folder of its own.",
         STATE,
     ),
     Code.DISK_FULL: Entry(

@@ -160,8 +160,8 @@ PROOFS: dict[Code, Entry] = {
     ),
     Code.ANSWER_UNPROVEN: Entry(
         "The node's answer does not come with a valid proof",
-        "Ask another node. To trust a node of your own without proofs, use `--unverified`, or"
-        " verify=False in the Python SDK.",
+        "Ask another node. To trust a node of your own without proofs, use `--unverified` if the"
+        " command's help lists it, or verify=False in the Python SDK.",
         INVALID,
     ),
 }

@@ -128,7 +128,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.ACCESS_DENIED: Entry(
         "This is not allowed",
-        f"Sign as a permitted identity; {Step.EXPLAIN_ACCESS} names the deciding access rule.",
+        f"Sign as a permitted identity. If it is about a twin, {Step.EXPLAIN_ACCESS} names the"
+        " deciding access rule.",
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(

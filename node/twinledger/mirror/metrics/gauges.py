@@ -99,6 +99,7 @@ def _of_machine(node: NodeStatus) -> Iterator[Metric]:
     yield info
     yield _gauge("node_uptime_seconds", "The time since it started.", _seconds(node.uptime_us))
     yield _gauge("node_warnings", "The warnings in its status.", len(node.warnings))
+    yield _gauge("node_shut_out_members", "Members that it has shut out.", len(node.shut_out))
     yield _gauge("node_disk_free_bytes", "Free space on its disk.", node.disk_free_bytes)
     yield _gauge("node_pool_transactions", "Transactions that wait in it.", node.pool_transactions)
     yield _gauge("node_pool_transactions_max", "How many may wait.", node.pool_capacity)

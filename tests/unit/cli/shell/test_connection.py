@@ -43,6 +43,7 @@ def test_a_command_begins_with_the_node_that_it_names(
         assert len(node.received) == 1
     done = run("twin", "get", "pump-7", "--node", "nobody-1", "--profile", profile)
     assert "nobody-1; known are" in done.stderr
+    assert "--node nobody-1" not in done.stderr, "the advised command would fail likewise"
 
 
 def test_the_error_names_the_command_to_type(monkeypatch: pytest.MonkeyPatch) -> None:
