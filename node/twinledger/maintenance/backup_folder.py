@@ -99,6 +99,16 @@ class BackupFolder:
         newest = self._snapshots.newest()
         return newest.manifest.height if newest is not None else 0
 
+    @property
+    def ends_certified(self) -> bool:
+        """Whether it has a certified head that is not older than its newest snapshot.
+
+        Raises:
+            LedgerError: BACKUP_INVALID.
+        """
+        certificate = self.newest_certificate
+        return certificate is not None and _certified_height(certificate) >= self.snapshot_height
+
     def begin(self, genesis: bytes) -> None:
         """Creates the folder, or checks that it is a backup of the same chain.
 

@@ -247,6 +247,7 @@ def test_the_commands(run: Run, data: Path, tmp_path: Path) -> None:  # noqa: F8
     backup, new = tmp_path / "backup", tmp_path / "new"
     result = run("node", "backup", data, backup, "--json")
     assert json.loads(result.stdout)["height"] == 60
+    assert "no certified head" in json.loads(result.stdout)["warnings"][0]
     result = run("node", "restore", backup, "--id", "utility-2", "--dir", new)
     assert result.exit_code == 0
     assert "up to height 60" in result.stdout

@@ -17,7 +17,7 @@ from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import BackupReceiver
 from twinledger.node.snapshots.backup import MAX_BACKUPS, BackupSender
-from twinledger.storage.snapshots.format import CHUNK_BYTES
+from twinledger.storage.snapshots.format import CHUNK_BYTES, raft_snapshot
 from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
@@ -106,6 +106,25 @@ def test_of_a_newer_snapshot_only_the_chunks_that_the_backup_lacks_are_sent(
     chain.close()
     restore_backup(out, tmp_path / "new", NodeId("other"), reserve_bytes=1 << 20)
     assert audit_folder(tmp_path / "new").height == 143
+
+
+@pytest.mark.full
+def test_the_snapshot_is_a_certified_one_and_no_block_after_it_is_skipped(tmp_path: Path) -> None:
+    chain = Chain.open(pruned(tmp_path / "data"))
+    newest = snapshot_of(chain)
+    chain.stores.heads.note_newest(certificate(chain, 131))
+    taken(chain, tmp_path / "backup")
+    assert BackupFolder(tmp_path / "backup").ends_certified
+
+    async def prune_during_the_snapshot() -> None:
+        async for part in backing_up(chain).parts(BackupRequest()):
+            if part.HasField("manifest"):
+                chain.stores.log.compact(Index(120), raft_snapshot(newest.manifest))
+                chain.stores.log.prune(Index(120))
+
+    with pytest.raises(LedgerError, match="PRUNED"):
+        asyncio.run(prune_during_the_snapshot())
+    chain.close()
 
 
 def test_blocks_of_another_history_are_not_added(tmp_path: Path) -> None:

@@ -36,6 +36,7 @@ from twinledger.maintenance.recovery_files import (
     with_signature,
 )
 from twinledger.proofs.verify import at_fork
+from twinledger.proofs.wording.phrases import plural
 
 _EXAMPLE = """
 twinledger consortium recover statement --config utility-1/node.toml --out utility-1.statement
@@ -311,16 +312,19 @@ def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
 
 def print_recovery(recovery: RecoveryFile, left: int) -> None:
     """Prints a recovery file for a person."""
-    lost = recovery.may_be_lost
+    lost, fork = recovery.may_be_lost, recovery.fork.height
+    # A backup, or a survivor that was behind, knows nothing of the blocks that followed.
+    known = f"heights {lost[0]} to {lost[-1]}, and any" if lost else "any"
+    missing = plural(left, "member") if left > 0 else "nobody: it is complete"
     print_fields(
         [
             ("recovery id", recovery.id.hex()),
             ("chain id", recovery.chain_id.hex()),
             ("opens epoch", recovery.epoch),
-            ("goes on from height", recovery.fork.height),
-            ("may be lost", f"heights {lost[0]} to {lost[-1]}" if lost else "no known block"),
+            ("goes on from height", fork),
+            ("may be lost", f"{known} later block; the statements may not know of all"),
             ("signed by", ", ".join(recovery.signed_by) or "nobody"),
-            ("must still sign", f"{left} members" if left else "nobody: it is complete"),
+            ("must still sign", missing),
         ]
     )
     click.echo()

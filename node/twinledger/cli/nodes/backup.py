@@ -9,9 +9,14 @@ from twinledger.cli.shell.connection import caller_options, find_caller, find_ta
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_answer, print_json, wants_json
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
+
+_NOT_CERTIFIED = (
+    "The node has no certified head from which a recovery could go on with these blocks. Repeat the"
+    " backup when certification has caught up."
+)
 
 
 @click.command(
@@ -40,6 +45,7 @@ def backup(
     let a node vote or sign.
     """
     from twinledger.maintenance.backup import write_backup
+    from twinledger.maintenance.backup_folder import BackupFolder
     from twinledger.maintenance.live_backup import back_up_running
 
     if len(paths) != (1 if name else 2):
@@ -51,7 +57,12 @@ def backup(
         else:
             trusted = find_target(devnet, None, profile).trusted
             height = back_up_running(name, trusted, find_caller(devnet, profile, key, name), out)
-    print_answer({"backup": out, "height": height}, f"{out} holds the chain up to height {height}.")
+        warnings = [] if BackupFolder(out).ends_certified else [_NOT_CERTIFIED]
+    if wants_json():
+        print_json({"backup": out, "height": height} | warnings_json(warnings))
+    else:
+        print_warnings(warnings)
+        click.echo(f"{out} holds the chain up to height {height}.")
 
 
 @click.command(

@@ -64,10 +64,16 @@ class BackupSender:
             log, last = self.stores.log, self.stores.committed
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
+            needed = 1
             if log.oldest > 1:
-                async for part in self._snapshot(request.snapshot_id, newest):
+                snapshot = snapshot_to_back_up(self.snapshots, log.oldest, newest)
+                if snapshot is None:
+                    raise LedgerError(Code.SNAPSHOT_GONE, "the node has no snapshot to begin with")
+                async for part in self._snapshot(snapshot, request.snapshot_id):
                     yield part
-            low = max(request.after_height + 1, log.oldest)
+                needed = snapshot.manifest.height + 1
+            # Blocks that were pruned meanwhile may be skipped only if the snapshot covers them.
+            low = max(request.after_height + 1, min(log.oldest, needed))
             while low <= last:
                 low, chunks = await asyncio.to_thread(self._blocks, low, last)
                 for chunk in chunks:
@@ -81,16 +87,11 @@ class BackupSender:
             raw for size, raw in self.stores.heads.changes() if size <= last + 1
         )
 
-    async def _snapshot(
-        self, known: bytes, certificate: bytes | None
-    ) -> AsyncIterator[BackupResponse]:
+    async def _snapshot(self, newest: SnapshotFiles, known: bytes) -> AsyncIterator[BackupResponse]:
         """Yields the snapshot that a pruned log needs, without chunks the caller has.
 
         `known` is the id of the caller's newest snapshot. Successive snapshots share most chunks.
         """
-        newest = snapshot_to_back_up(self.snapshots, self.stores.log.oldest, certificate)
-        if newest is None:
-            raise LedgerError(Code.SNAPSHOT_GONE, "the node has no snapshot to begin with")
         if newest.manifest.id == known:
             return
         yield BackupResponse(manifest=newest.manifest_bytes)

@@ -41,8 +41,15 @@ def test_show_prints_the_fork_and_the_missing_signers(files: Path, run: Run) -> 
     assert printed["signatures_missing"] == 1
     assert printed["nodes"][0]["node_id"] == "maker-e1"
     text = run("consortium", "recover", "show", files / "two.json").output
-    assert "heights 7 to 8" in text
-    assert "1 members" in text
+    assert "heights 7 to 8, and any later block" in text
+    assert "1 member\n" in text
+
+
+def test_show_does_not_promise_that_nothing_is_lost(tmp_path: Path, run: Run) -> None:
+    """The statement of a backup ends where the backup does."""
+    file = tmp_path / "recovery.json"
+    file.write_bytes(until_the_second_change().recover(lost=0).raw)
+    assert "  any later block" in run("consortium", "recover", "show", file).output
 
 
 def test_a_signature_completes_it_and_then_it_takes_no_more(files: Path, run: Run) -> None:
