@@ -13,7 +13,7 @@ from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.building.reads import state_claim
+from twinledger.proofs.building.reads import parts_claim, state_claim
 from twinledger.proofs.checking.totals import check_samples
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.verify import verify
@@ -144,3 +144,11 @@ def test_a_claim_of_state_values_is_given_up_once_it_is_too_large(monkeypatch: p
     claim_of("flow/1970-01")
     with refused(Code.PROOF_TOO_LARGE):
         claim_of("flow/1970-01", "flow/1970-02", "flow/1970-03")
+
+
+def test_a_claim_of_parts_is_given_up_once_it_is_too_large(monkeypatch: pytest.MonkeyPatch):
+    builder, wanted = world().builder(), {TwinId("pump"): [b"telemetry/flow"]}
+    (part,) = parts_claim(builder, wanted).twins[0].leaves
+    monkeypatch.setattr("twinledger.proofs.building.reads.MAX_BYTES", len(part.leaf.record) - 1)
+    with refused(Code.PROOF_TOO_LARGE):
+        parts_claim(builder, wanted)

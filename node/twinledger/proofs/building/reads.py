@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -67,27 +67,31 @@ def parts_claim(
     """Returns the claim of twins' records and some of their leaves. Absent ones are left out.
 
     Raises:
-        LedgerError: HEIGHT_NOT_REACHED, PRUNED.
+        LedgerError: HEIGHT_NOT_REACHED, PRUNED, PROOF_TOO_LARGE.
     """
     height = builder.certified(height)
-    twins = []
+    twins, size = [], 0
     for twin_id, keys in sorted(wanted.items()):
         entry = builder.chain.state(twin_key(twin_id), height)
-        if entry.value is not None:
-            leaves = _leaves(builder, twin_id, keys, height)
-            twins.append(PartProof(twin_id, entry.value, entry.proof.encode(), leaves))
+        if entry.value is None:
+            continue
+        leaves = []
+        for each in _leaves(builder, twin_id, keys, height):
+            size += len(each.leaf.record)
+            if size > MAX_BYTES:  # at once: a thousand large values would take a gigabyte
+                raise too_large()
+            leaves.append(each)
+        twins.append(PartProof(twin_id, entry.value, entry.proof.encode(), tuple(leaves)))
     return PartsClaim(builder.block(height), tuple(twins))
 
 
 def _leaves(
     builder: Builder, twin_id: TwinId, keys: Iterable[bytes], height: int
-) -> tuple[LeafProof, ...]:
-    leaves = []
+) -> Iterator[LeafProof]:
     for key in sorted(set(keys)):
         part = builder.chain.twin_property(twin_id, key, height)
         if part.leaf is not None and part.proof is not None:
-            leaves.append(LeafProof(disclosed([part.leaf])[0], part.proof.encode()))
-    return tuple(leaves)
+            yield LeafProof(disclosed([part.leaf])[0], part.proof.encode())
 
 
 def updates_claim(

@@ -130,10 +130,13 @@ class ChainTrees:
         Keys that a later block created are included; only their values reveal that.
         """
         values: dict[bytes, bytes] = {}
-        for record_key, value in self._view.scan(*replaced_range(prefix)):
-            key, until = split_replaced(record_key)
+        # Not one scan: a key can have a replaced value for each kept height, and one is needed.
+        start, stop = replaced_range(prefix)
+        while first := next(self._view.scan(start, stop), None):
+            key, until = split_replaced(first[0])
             if until > height:
-                values.setdefault(key, value)
+                values[key] = first[1]
+            start = replaced_key(key, _LAST_HEIGHT if until > height else height + 1)
         start = STATE_PREFIX + prefix
         for record_key, value in self._view.scan(start, after_prefix(start)):
             values.setdefault(record_key[len(STATE_PREFIX) :], value)

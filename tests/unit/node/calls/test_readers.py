@@ -171,6 +171,19 @@ def test_the_leaves_of_a_height_are_selected_without_decoding_their_values(
     chain.close()
 
 
+def test_a_proof_of_a_twin_does_not_read_every_value_that_the_twin_had(tmp_path: Path) -> None:
+    chain, scanned = Chain.create(tmp_path / "data"), list[int]()
+    chain.grow(15, twins=1)
+    chain.stores.chain.check_read = scanned.append
+    for height in (2, 8, 15):
+        scanned.clear()
+        with chain.stores.chain.snapshot() as state:
+            ChainProofs(state).twin(TwinId("pump-0"), height)
+        # Of two properties and a relationship: the oldest value, that of the height, the newest.
+        assert sum(map(bool, scanned)) <= 3 * 3
+    chain.close()
+
+
 def test_every_read_of_a_snapshot_is_checked(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data")
     store, checked = chain.stores.chain, list[int]()
