@@ -23,7 +23,7 @@ from twinledger.mirror.api.asking import (
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving, vouching
-from twinledger.mirror.reading import contents, filters, history, menus, twins
+from twinledger.mirror.reading import contents, details, filters, history, menus, twins
 from twinledger.mirror.reading.answers import (
     HistoryEntry,
     ListedTwin,
@@ -124,16 +124,14 @@ async def get_value(
     that wrote it. A private value is there for its readers, without a proof.
     """
     keys = filters.keys_of(path)
-    whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
-    value = next(filter(None, map(whole.values.get, keys)), None)
+    value = await asker.ask(details.one_value, twin, keys, at=at, time_us=time_of("time", time))
     if value is None:
-        private = next((each for each in whole.contents if each.path in keys), None)
-        if private is None:
-            raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
+        raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
+    if isinstance(value, Content):
         if options.wanted:
-            detail = f"of a private value a mirror proves only the update, {private.number}"
+            detail = f"of a private value a mirror proves only the update, {value.number}"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        return await json_answer(await _private_value(asker, private))
+        return await json_answer(await _private_value(asker, value))
 
     async def prove() -> Proof:
         return (await vouching.for_value(asker.mirror, asker.identity, twin, value)).proof

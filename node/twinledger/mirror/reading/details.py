@@ -80,6 +80,23 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     )
 
 
+def one_value(
+    view: View, twin_id: str, keys: Sequence[str], *, time_us: int | None = None
+) -> Value | Content | None:
+    """Returns the first readable value at some keys, or else the record of a private one.
+
+    It is what `get` has there, but the twin's other values are not read: they may be large.
+    """
+    twin, moment = view.twin(twin_id), Moment.of(view, time_us)
+    if moment.from_history:
+        twin = _earlier_record(moment, twin)
+    readable = [key for key in keys if view.visibility.reads(twin.twin_id, key)]
+    for key in readable:
+        if value := fetching.readable_values(moment, [twin_id], key).get(twin_id):
+            return fetching.Models(view).described(twin.model, value)
+    return next((each for each in _contents(moment, twin.twin_id) if each.path in readable), None)
+
+
 def _under(parts: Sequence[Value], *prefixes: str) -> list[Value]:
     return [part for part in parts if part.key.startswith(prefixes)]
 

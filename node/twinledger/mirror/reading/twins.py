@@ -10,7 +10,7 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series
+from twinledger.mirror.reading.answers import ListedTwin, Page, Point, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.menus import refuse_short_model_name
@@ -142,7 +142,8 @@ def _listed(
     ]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
-    by_key = {key: _values(moment, ids, key) for keys in columns.values() for key in keys}
+    wanted = [key for keys in columns.values() for key in keys]
+    by_key = {key: fetching.readable_values(moment, ids, key) for key in wanted}
     for twin_id in ids:
         version, model, owner, retired = rows[twin_id]
         chosen = {
@@ -153,17 +154,3 @@ def _listed(
         }
         rights.confirm(view, twin_id, (value.key for value in chosen.values()))
         yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen)
-
-
-def _values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
-    """Returns the readable values at one key, by twin."""
-    twin = alias(schema.twins, "values")
-    if moment.from_history and not is_series(key):
-        readable = rights.reads(moment.view, twin.c.twin_id, key)
-        return dict(
-            fetching.past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable)
-        )
-    table, of_key = Rows.current(key)
-    where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
-    fetch = fetching.last_samples if is_series(key) else fetching.current_properties
-    return dict(fetch(moment, table, where))

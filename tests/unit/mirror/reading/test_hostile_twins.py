@@ -15,7 +15,7 @@ from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.graphs import answers, maps
-from twinledger.mirror.reading import history, menus, samples, twins
+from twinledger.mirror.reading import details, history, menus, samples, twins
 from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.view import Allowance, View
 
@@ -59,6 +59,13 @@ def test_large_values_come_whole_while_the_allowance_lasts(view: View):
         twins.get(allowing(view, 1).at(BEFORE_DELETION), "bad")
     with refused(Code.ANSWER_TOO_LARGE):
         samples.page(allowing(view, 1), "bad", "note")
+
+
+def test_one_value_is_read_without_the_large_values_of_its_twin(view: View):
+    for each in (view, view.at(BEFORE_DELETION)):
+        value = details.one_value(allowing(each, 0), "bad", ["telemetry/Y", "reported/Y"])
+        assert value == twins.get(each, "bad").values["reported/Y"]
+    assert details.one_value(allowing(view, 0), "bad", ["reported/old"]) is None
 
 
 @pytest.mark.parametrize("allowed", [0, 1, 2])

@@ -1,16 +1,16 @@
 """Fetches values with their origins, for one twin or for a page of twins, and describes them."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
 from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal, select
 
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value
-from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value, is_series
+from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import Moment, original_version
+from twinledger.mirror.reading.sql.lookups import Moment, Rows, original_version
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, describing, model_key
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -18,6 +18,18 @@ from twinledger.v1.model_pb2 import Model
 
 _OF_UPDATE: Final = ("authors", "observed_at_us", "block_time_us", "height", "transaction_index")
 _ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
+
+
+def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
+    """Returns the readable values at one key, by twin."""
+    twin = alias(schema.twins, "values")
+    if moment.from_history and not is_series(key):
+        readable = rights.reads(moment.view, twin.c.twin_id, key)
+        return dict(past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable))
+    table, of_key = Rows.current(key)
+    where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
+    fetch = last_samples if is_series(key) else current_properties
+    return dict(fetch(moment, table, where))
 
 
 def current_properties(
