@@ -96,9 +96,7 @@ def _canonical(value: Any, depth_left: int) -> PropertyValue:
     match value:
         case float():
             return _finite(float(value))  # subclasses too, such as NumPy's float64
-        case None | bool() | bytes() | Timestamp():
-            return value
-        case int() | str():
+        case None | int() | str() | bytes() | Timestamp():  # a bool is an int
             return value.value if isinstance(value, Enum) else value
         case datetime():
             return Timestamp(microseconds(value))
@@ -108,6 +106,9 @@ def _canonical(value: Any, depth_left: int) -> PropertyValue:
         case list() | tuple():
             _check_depth(depth_left)
             return [_canonical(item, depth_left - 1) for item in value]
+    kind = getattr(getattr(value, "dtype", None), "kind", None)
+    if kind in ("b", "i", "u", "f") and value.shape == ():  # a number of NumPy, as pandas has them
+        return _canonical(float(value) if kind == "f" else value.item(), depth_left)
     raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} is no kind of value")
 
 

@@ -4,6 +4,7 @@ import json
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
+import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -35,6 +36,15 @@ def same(left: Any, right: Any) -> bool:
         and left.keys() == right.keys()
         and all(same(left[key], right[key]) for key in left)
     )
+
+
+def test_the_numbers_of_numpy_are_written_as_pythons_are() -> None:
+    row: Any = [np.int64(3), np.uint8(4), np.float32(1.5), np.longdouble(2), np.bool_(True)]
+    assert same(from_message(to_message(row)), [3, 4, 1.5, 2.0, True])
+    refused: Any = [np.float32("nan"), np.uint64(2**63), np.timedelta64(1, "s"), np.ones(2)]
+    for value in refused:
+        with pytest.raises(LedgerError):
+            to_message(value)
 
 
 @given(VALUES)
