@@ -45,6 +45,17 @@ def test_every_page_says_in_its_first_paragraph_whom_it_is_for() -> None:
     assert silent == []
 
 
+def test_every_service_unit_gives_up_its_privileges() -> None:
+    units = re.findall(r"(?s)\[Service\].*?```", "".join(page.read_text() for page in PAGES))
+    assert len(units) >= 3
+    for line in (
+        "CapabilityBoundingSet=",
+        "NoNewPrivileges=yes",
+        "SystemCallFilter=@system-service",
+    ):
+        assert all(line in unit.splitlines() for unit in units), line
+
+
 BY_NAME = re.compile(
     r"\b(?:(?:pip3?|pipx|uv|poetry)(?: tool)? (?:install|add|run|download)|uvx)\b[^`\n#]*?"
     r"[\s'\"]twinledger(?![\w/-])"
