@@ -153,6 +153,10 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     expect(page.get_by_role("dialog")).to_contain_text("Who holds safe-1's private pin")
     expect(page.get_by_role("dialog").locator(".entry")).to_contain_text("utility")
 
+    page.get_by_role("button", name="Close").click()
+    page.get_by_role("row", name="code").get_by_title("Show the block").click()
+    expect(page.locator("main")).to_contain_text("safe-1 code set to a private value by admin")
+
     page.context.clear_cookies()
     site.open(page, "/twins/safe-1", "meter")
     expect(page.get_by_role("row", name="code")).to_contain_text("private")
@@ -216,9 +220,11 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
 
+    expect(page.locator(".slider-labels")).to_have_text(re.compile(r"UTC\s*Now$"))
     page.get_by_role("slider").press("Home")
     page.get_by_role("slider").press("ArrowRight")
     expect(page).to_have_url(re.compile(r"at=.*T00:15:00Z"))
+    expect(page.locator(".slider-labels")).to_have_text(re.compile(r"UTC\s*now$"))
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1000")
     expect(page.locator(".figure")).to_have_text("1000")
     expect(card(page, "History")).not_to_contain_text("1250")
@@ -263,6 +269,16 @@ def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
             assert page.get_by_role("button", name="Save as file").count() == 0
         finally:
             database.execute(change, (-100, site.depot.yesterday_us))
+
+
+@pytest.mark.full
+def test_a_long_number_stays_on_one_line(site, page):
+    gauge = op.create_twin("gauge-1", set={"bar": 4.513396618521503}, observed_at=words.now_us())
+    site.mirror.wait_for(aside(submit, site.mirror.layout, gauge).height)
+    page.set_viewport_size({"width": 1100, "height": 800})
+    site.open(page, "/twins/gauge-1")
+    number = card(page, "Values").locator(".value")
+    assert number.evaluate("text => text.getClientRects().length") == 1
 
 
 def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page):

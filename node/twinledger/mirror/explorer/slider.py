@@ -83,7 +83,7 @@ class TimeSlider:
             with elements.line(classes="slider-labels"):
                 elements.note(words.moment(self._first_us))
                 self._label = Tag("output", "name")
-                elements.note("now")
+                self._end = elements.note()
         self._input.on("input", self._move, js_handler=_ON_INPUT, throttle=0.1)
         self._describe()
 
@@ -96,6 +96,7 @@ class TimeSlider:
         seconds = self._step_us < MINUTE_US
         label = "Now" if self.at_us is None else words.moment(self.at_us, seconds=seconds)
         self._label.write(label)
+        self._end.write("" if self.at_us is None else "now")
         self._input.set(aria_valuetext=label)
 
     async def _move(self, event: GenericEventArguments) -> None:

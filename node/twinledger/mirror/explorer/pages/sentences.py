@@ -81,6 +81,8 @@ def update(visit: Visit, listed: Update, *, named: bool, is_late: bool = False) 
     credit = f"{by}{authors}"
     if is_file(path := change.operation.put_content.path):
         effects = [("attached ", path.partition("/")[2])]
+    elif path and not private:
+        effects = [(f"{words.key(path)} set to a private value", "")]
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
         sentence = shortened(entry.sentence, _SENTENCE_MAX)
         effects, credit = [(f"{authors or 'Somebody'} {sentence}", "")], ""

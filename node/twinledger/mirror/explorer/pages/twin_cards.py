@@ -101,7 +101,8 @@ def _private_row(visit: Visit, cell: Callable[[], Tag], detail: ContentDetail) -
 def _value(content: CanonicalValue, unit: str) -> None:
     """Adds a value, and a click away the JSON of one that a line cannot hold."""
     with elements.line():
-        elements.text(words.exact(content, unit), "value")
+        classes = "value unbroken" if words.is_number(content) else "value"
+        elements.text(words.exact(content, unit), classes)
         if isinstance(content, list | dict | bytes) or (
             isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
         ):
