@@ -16,6 +16,10 @@ import pytest
 
 from tests.integration.bare_client import bare_client
 from tests.integration.commands import answer
+from tests.integration.mirror.mirror_run import MirrorRun, submit
+from tests.integration.pages import DOCS, blocks_of
+from twinledger.client import operations
+from twinledger.devnet.layout import Layout
 from twinledger.v1 import ledger_service_pb2
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,6 +35,7 @@ class Consortium:
     chain_id: bytes
     nodes: list[bare_client.Node]
     seed: bytes
+    folder: Path
 
     @property
     def caller(self) -> bare_client.Caller:
@@ -57,6 +62,7 @@ def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]
             bytes.fromhex(status["chain_id"]),
             bare_client.read_profile((folder / "profile.toml").read_text()),
             bytes.fromhex(key["private_key"]),
+            folder,
         )
     finally:
         answer("devnet", "down", "--dir", folder)
@@ -118,6 +124,23 @@ def test_a_client_in_another_language_creates_and_reads_a_twin(
         "model": "Pump",
     }
     assert result["properties"] == [["flow", 12.5]]
+
+
+@pytest.mark.full
+def test_the_program_on_the_page_about_rest_signs_and_posts_an_update(
+    consortium: Consortium, node_client: Path
+) -> None:
+    (program,) = (each for each in blocks_of(DOCS / "rest.md") if each.language == "js")
+    (node_client / "write.mjs").write_text(program.text)
+    (node_client / "D").symlink_to(consortium.folder)
+    (node_client / "proto").symlink_to(ROOT / "proto")
+    layout = Layout.load(consortium.folder)
+    created = submit(layout, operations.create_twin("pump-1"))
+    with MirrorRun(layout, node_client / "mirror") as mirror:
+        mirror.wait_for(created.height)
+        api, chain_id = f"{mirror.url}/api/v1", consortium.chain_id.hex()
+        posted = json.loads(run("node", "write.mjs", api, chain_id, cwd=node_client))
+    assert posted["receipt"]["outcome"] == "COMMITTED"
 
 
 def test_bytes_from_a_third_party_client_sent_twice_have_one_effect(consortium: Consortium) -> None:

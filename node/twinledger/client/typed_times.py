@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.client.wire import microseconds
-from twinledger.ledger.limits import UNITS_US
+from twinledger.ledger.limits import HOUR_US, UNITS_US
 
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
 _MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
@@ -34,6 +34,13 @@ def relative_time(text: str) -> int | None:
         return None
     offset_us = int(relative["count"] or 0) * UNITS_US.get(relative["unit"], 0)
     return microseconds(datetime.now(UTC)) + offset_us
+
+
+def hour_bound(text: str, time_us: int, *, is_end: bool) -> int:
+    """Returns a bound of whole hours. A time like now-2h is never one, so the range grows."""
+    if not _RELATIVE_TIME.fullmatch(text):
+        return time_us
+    return time_us - time_us % HOUR_US + (HOUR_US if is_end else 0)
 
 
 def block_time(text: str, time_us: int) -> int:

@@ -11,18 +11,15 @@ from twinledger.cli.shell.options import FILE, twin_argument
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
-from twinledger.ledger.limits import HOUR_US
+from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.untrusted import shortened
 from twinledger.proofs.wording.phrases import names, rounded
 from twinledger.twins.totals import hour_text
 
 
 def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int | None:
-    """Parses a time. One like now-2h is never a full hour, so the range grows to hold it."""
     time_us = time_of(ctx, parameter, text)
-    if time_us is None or not text.startswith("now"):
-        return time_us
-    return time_us - time_us % HOUR_US + (HOUR_US if parameter.name == "to_us" else 0)
+    return None if time_us is None else hour_bound(text, time_us, is_end=parameter.name == "to_us")
 
 
 @click.command(

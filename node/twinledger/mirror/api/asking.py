@@ -22,7 +22,7 @@ Answer = TypeVar("Answer")
 _TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
 _NOT_CONDITIONS: Final = frozenset(
     {"at", "time", "from", "to", "every", "sort", "columns", "limit", "after", "format", "proof"}
-    | {"offset", "page", "order", "prefix", "downstream", "upstream"}
+    | {"offset", "page", "order", "prefix", "downstream", "upstream", "names", "max_depth"}
 )
 """Parameters of other routes and interfaces. As conditions they would silently match no twin."""
 _COARSE_TIME: Final = re.compile(r"[0-9]{10}|[0-9]{13}")

@@ -5,7 +5,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.mirror.api.answering import attachment, describe
-from twinledger.mirror.api.asking import Asker, At, Time
+from twinledger.mirror.api.asking import FILTERS, At, FilteringAsker, Time
 from twinledger.mirror.graphs import formats, questions
 from twinledger.mirror.graphs.answers import (
     NAMES_MAX,
@@ -17,7 +17,7 @@ from twinledger.mirror.graphs.answers import (
     Scope,
 )
 from twinledger.mirror.graphs.formats import Format
-from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.filters import EVERY_TWIN, time_of
 from twinledger.mirror.reading.view import View
 
 router: Final = APIRouter(tags=["Graph"])
@@ -29,9 +29,9 @@ _QUESTIONS: Final = (
 )
 
 
-@router.get("/graph/{question}", **describe(Graph, media=_MEDIA))
+@router.get("/graph/{question}", **describe(Graph, media=_MEDIA), openapi_extra=FILTERS)
 async def ask_graph(
-    asker: Asker,
+    asker: FilteringAsker,
     question: Annotated[Question, Path(description=_QUESTIONS)],
     twin: Annotated[
         str | None,
@@ -57,11 +57,16 @@ async def ask_graph(
     at: At = None,
     time: Time = None,
 ) -> Response:
-    """Returns twins and the relationships between them. `cut` says if a limit ended the search."""
+    """Returns twins and the relationships between them. `cut` says if a limit ended the search.
+
+    A filter chooses among the twins that were reached: the search still passes through the others.
+    """
     scope = Scope(tuple(name or ()), steps, limit, time_of("time", time))
 
     def written(view: View) -> tuple[str, bytes]:
         graph = questions.answer(view, question, twin, scope, target_id=target, backwards=backwards)
+        if asker.where != EVERY_TWIN:
+            graph = questions.filtered(view, graph, scope, asker.where)
         return graph.file_stem, formats.written(graph, form)
 
     stem, content = await asker.ask(written, at=at)

@@ -5,6 +5,7 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
+from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.api.answering import ProofOptions, describe
 from twinledger.mirror.api.asking import (
@@ -82,15 +83,23 @@ async def get_totals(
     twin: TwinId,
     series: Annotated[str, Path(description="The name of a series.", examples=["flow"])],
     start: Annotated[
-        str, Query(alias="from", description="A full hour of UTC.", examples=["2027-03-01"])
+        str,
+        Query(
+            alias="from",
+            description="A full hour of UTC. With `now-2h` the range grows to whole hours.",
+            examples=["2027-03-01"],
+        ),
     ],
-    to: Annotated[str, Query(description="A later one, excluded.", examples=["2027-03-02"])],
+    to: Annotated[
+        str, Query(description="A later one, excluded.", examples=["2027-03-02"])
+    ] = "now",
     hourly: Annotated[
         bool, Query(description="List every hour, so that samples can be checked against a proof.")
     ] = False,
 ) -> Response:
     """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
-    question = (twin, series, time_of("from", start) or 0, time_of("to", to) or 0)
+    from_us = hour_bound(start, time_of("from", start) or 0, is_end=False)
+    question = (twin, series, from_us, hour_bound(to, time_of("to", to) or 0, is_end=True))
     if not options.wanted:
         return await options.proven(await asker.ask(samples.totals, *question, hourly), twin, None)
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.

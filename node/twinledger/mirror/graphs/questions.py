@@ -15,6 +15,8 @@ from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs.answers import Graph, Part, Question, Scope
 from twinledger.mirror.graphs.loading import Direction, Search
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.filters import Filter
 from twinledger.mirror.reading.view import View
 
 CYCLES_MAX: Final = 100
@@ -181,6 +183,24 @@ def _network_of(search: Search) -> _Network:
     result.add_nodes_from(search.depths)
     result.add_edges_from((source, target) for source, _, target in search.edges)
     return result
+
+
+def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
+    """Returns an answer with only the twins that meet a filter, and the relationships among them.
+
+    Raises:
+        LedgerError: BAD_REQUEST if the answer would lose its meaning, or BAD_FILTER.
+    """
+    if graph.question in (Question.PATH, Question.CYCLES, Question.PARTS):
+        raise LedgerError(Code.BAD_REQUEST, f"a filter would leave gaps in the {graph.question}")
+    if scope.time_us is not None:
+        raise LedgerError(
+            Code.BAD_REQUEST, "a filter tests the values of a block: use at, not time"
+        )
+    kept = twins.among(view, where, [twin.id for twin in graph.others])
+    links = (each for each in graph.relationships if {each.source_id, each.target_id} <= kept)
+    chosen = (twin for twin in graph.twins if twin.id in kept)
+    return replace(graph, twins=tuple(chosen), relationships=tuple(links))
 
 
 def _answer(

@@ -21,10 +21,11 @@ from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
-__all__ = ["COLUMNS_MAX", "POINTS_MAX", "count", "following", "get", "page", "values_at"]
+__all__ = ["COLUMNS_MAX", "POINTS_MAX", "among", "count", "following", "get", "page", "values_at"]
 
 COLUMNS_MAX: Final = 20
 POINTS_MAX: Final = 20_000
+_IDS_PER_QUERY: Final = 500
 
 
 def page(
@@ -75,6 +76,19 @@ def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
     check_limit(most, INT_MAX, "most")
     ids = union_all(*(part.ids() for part in Selection.parts(view, where)))
     return int(view.scalar(select(func.count()).select_from(ids.limit(most).subquery())))
+
+
+def among(view: View, where: Filter, twin_ids: Sequence[str]) -> set[str]:
+    """Returns those of some twins that meet a filter, or raises BAD_FILTER."""
+    twin_id = alias(schema.twins, "among").c.twin_id
+    query = select(twin_id).where(Selection.of(view, where).includes(twin_id))
+    matching = set[str]()
+    for first in range(0, len(twin_ids), _IDS_PER_QUERY):
+        batch = twin_ids[first : first + _IDS_PER_QUERY]
+        matching.update(each for (each,) in view.rows(query.where(twin_id.in_(batch))))
+    if not matching:
+        refuse_short_model_name(view, where)
+    return matching
 
 
 def values_at(

@@ -67,6 +67,34 @@ def test_samples_come_raw_in_buckets_and_as_a_ranking(rig: Rig):
     assert best["reporters"]["authors"] == ["utility/admin"]
 
 
+def test_totals_since_a_time_like_now_cover_whole_hours_up_to_now(rig: Rig):
+    created = rig.write(op.create_twin("r-recent"))
+    rig.write(op.record("r-recent", {"flow": [(created.block_time_us, 2.5)]}))
+    assert rig.get("/twins/r-recent/totals/flow", **{"from": "now-1h"})["totals"]["sum"] == 2.5
+    assert rig.refusal("/twins/r-recent/totals/flow?from=2025-01-01T00:30Z") == (400, "BAD_REQUEST")
+
+
+def test_a_filter_chooses_among_the_twins_downstream_also_behind_those_that_fail_it(rig: Rig):
+    bars = {"g-tank": 9, "g-low": 4, "g-high": 6, "g-last": 7, "g-apart": 8}
+    before = rig.write(
+        *(op.create_twin(twin, model="GPump", set={"bar": bar}) for twin, bar in bars.items()),
+        op.relate("g-tank", "feeds", "g-low"),
+        op.relate("g-low", "feeds", "g-high"),
+        op.relate("g-high", "feeds", "g-last"),
+    )
+    rig.write(op.update_twin("g-last", set={"bar": 1}))
+    query = "/graph/downstream?twin=g-tank&model=GPump&bar.gt=5"
+    now, earlier = (rig.request(query + at).json() for at in ("", f"&at={before.height}"))
+    assert [(twin["id"], twin["depth"]) for twin in now["twins"]] == [("g-high", 2)]
+    assert [twin["id"] for twin in earlier["twins"]] == ["g-high", "g-last"]
+    assert (len(now["relationships"]), len(earlier["relationships"])) == (0, 1)
+    for form in ("graphml", "svg"):
+        assert "g-high" in rig.request(f"{query}&format={form}").text
+        assert rig.request(f"{query}0&format={form}").status_code == 200
+    for refused in (f"{query}&time=now", query.replace("downstream", "parts")):
+        assert rig.refusal(refused) == (400, "BAD_REQUEST")
+
+
 def test_a_slip_that_would_match_nothing_is_refused_with_its_remedy(rig: Rig):
     rig.write(op.create_twin("r-book", set={"page": 2}))
     for query, remedy in {
@@ -93,6 +121,10 @@ def test_every_route_answers_with_the_rights_of_the_login(rig: Rig):
     assert rig.get("/status", guest)["identity"] == "utility/r-guest"
     assert ids(rig.get("/twins", guest, model="RSecret")) == ["r-secret"]
     assert ids(rig.get("/twins", guest, shut=4711)) == []
+    rig.write(op.create_twin("r-source"), op.relate("r-source", "feeds", "r-secret"))
+    for tested, reached in (("open.exists", ["r-secret"]), ("shut.exists", [])):
+        graph = rig.get("/graph/downstream", guest, twin="r-source", **{tested: "true"})
+        assert [twin["id"] for twin in graph["twins"]] == reached
     for path in (
         "/twins?columns=shut,heat",
         "/twins?columns=shut,heat&format=csv",
