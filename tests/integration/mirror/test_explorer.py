@@ -29,6 +29,7 @@ from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
 from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
 from tests.integration.mirror.mirror_run import MirrorRun, submit
 from tests.user import User, until
+from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import DAY_US
@@ -153,10 +154,6 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     expect(page.get_by_role("dialog")).to_contain_text("Who holds safe-1's private pin")
     expect(page.get_by_role("dialog").locator(".entry")).to_contain_text("utility")
 
-    page.get_by_role("button", name="Close").click()
-    page.get_by_role("row", name="code").get_by_title("Show the block").click()
-    expect(page.locator("main")).to_contain_text("safe-1 code set to a private value by admin")
-
     page.context.clear_cookies()
     site.open(page, "/twins/safe-1", "meter")
     expect(page.get_by_role("row", name="code")).to_contain_text("private")
@@ -279,6 +276,19 @@ def test_a_long_number_stays_on_one_line(site, page):
     site.open(page, "/twins/gauge-1")
     number = card(page, "Values").locator(".value")
     assert number.evaluate("text => text.getClientRects().length") == 1
+
+
+@pytest.mark.full
+def test_the_overview_names_the_twin_of_a_private_update_once(site, page):
+    def write() -> None:
+        layout = site.mirror.layout
+        with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
+            ledger.twins.create("offer-1")
+            ledger.twins.update("offer-1", set={"price": 7}, readers=["member:utility"])
+
+    aside(write)
+    site.open(page, "/")
+    expect(card(page, "What happened last")).to_contain_text("offer-1 price set to a private value")
 
 
 def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page):
