@@ -1,8 +1,10 @@
 """Creates and replaces files. When a call returns, the content and the name are on the disk."""
 
+import fcntl
 import os
 import stat
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 _MODE = 0o644
@@ -57,6 +59,21 @@ def replace(
         _discard(temporary)
         raise
     sync_directory(path.parent)
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """Locks out other threads and processes that read and then replace a file of this folder.
+
+    The lock is on the folder, because every replacement creates a new file. It is released when the
+    process ends, however it ends.
+    """
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def sync_directory(path: Path) -> None:

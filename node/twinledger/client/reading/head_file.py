@@ -4,13 +4,10 @@ The file is the proof of that head, in the form that `twinledger verify --truste
 new process starts from it, so a node cannot present an older ledger after a restart either.
 """
 
-import fcntl
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from twinledger.files import durable
 from twinledger.files.user_files import errors_naming, replace_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.trust import TrustState
@@ -58,22 +55,7 @@ class HeadFile:
         Raises:
             LedgerError: CONFIG_INVALID if it cannot be written; the errors of `load`.
         """
-        with errors_naming(self.path), _locked(self.path.parent):
+        with errors_naming(self.path), durable.locked(self.path.parent):
             saved = self.load(trust.chain_id)
             if saved is None or saved.size < trust.size:
                 replace_file(self.path, raw)
-
-
-@contextmanager
-def _locked(folder: Path) -> Iterator[None]:
-    """Locks out other writers, so that none overwrites a head saved after its own comparison.
-
-    The lock is on the folder, because every replacement creates a new file. It is released when the
-    process ends, however it ends.
-    """
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)

@@ -3,7 +3,6 @@
 It lies beside the database and not in it, so that a rebuild keeps it and SQL users do not see it.
 """
 
-import fcntl
 import json
 import logging
 import os
@@ -161,21 +160,16 @@ def _parsed(raw: bytes) -> dict[str, Login]:
 @contextmanager
 def _changing(path: Path) -> Iterator[dict[str, Login]]:
     """Yields the logins and writes them back. The lock keeps a removal from being undone."""
-    with errors_naming(path):
-        folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            fcntl.flock(folder, fcntl.LOCK_EX)
-            logins = read(path)
-            yield logins
-            entries = {
-                name: {"identity": login.identity, "password_hash": login.password_hash.decode()}
-                for name, login in sorted(logins.items())
-            }
-            with suppress(FileExistsError):
-                durable.create(path, b"", 0o600)  # `replace` keeps the mode
-            durable.replace(path, json.dumps(entries, indent=2).encode() + b"\n")
-        finally:
-            os.close(folder)
+    with errors_naming(path), durable.locked(path.parent):
+        logins = read(path)
+        yield logins
+        entries = {
+            name: {"identity": login.identity, "password_hash": login.password_hash.decode()}
+            for name, login in sorted(logins.items())
+        }
+        with suppress(FileExistsError):
+            durable.create(path, b"", 0o600)  # `replace` keeps the mode
+        durable.replace(path, json.dumps(entries, indent=2).encode() + b"\n")
 
 
 def _normalized(password: str) -> bytes:

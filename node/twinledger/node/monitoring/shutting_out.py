@@ -16,6 +16,7 @@ from typing import Final
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.storing import is_removed
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.monitoring.duties import lacking_majority
@@ -23,7 +24,7 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import StorageFailure, os_failure
+from twinledger.storage.disk.failure import StorageFailure, as_storage_failure, os_failure
 
 _FILE: Final = "shut-out"
 
@@ -50,12 +51,14 @@ def change(folder: Path, member: str, *, undo: bool = False) -> frozenset[str]:
     Raises:
         StorageFailure: the disk refused.
     """
-    names = read(folder) - {member} if undo else read(folder) | {member}
-    write_durably(folder / _FILE, "".join(f"{name}\n" for name in sorted(names)).encode())
-    if os.geteuid() == 0:
-        # The node may run as another user, who cannot read what root wrote with a strict umask.
-        owner = folder.stat()
-        os.chown(folder / _FILE, owner.st_uid, owner.st_gid)
+    # The command line may be writing too, or the thread of a call that was cancelled.
+    with as_storage_failure(f"write {_FILE}"), durable.locked(folder):
+        names = read(folder) - {member} if undo else read(folder) | {member}
+        write_durably(folder / _FILE, "".join(f"{name}\n" for name in sorted(names)).encode())
+        if os.geteuid() == 0:
+            # The node may run as another user, who cannot read what root wrote with a strict umask.
+            owner = folder.stat()
+            os.chown(folder / _FILE, owner.st_uid, owner.st_gid)
     return names
 
 

@@ -1,6 +1,7 @@
 """An operator shuts a member out, at once and across restarts, and sees which nodes remain."""
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -134,3 +135,10 @@ def test_a_file_written_by_root_is_given_to_the_folders_owner(
     change(tmp_path, THEIRS)
     owner = tmp_path.stat()
     assert given == [(tmp_path / "shut-out", owner.st_uid, owner.st_gid)]
+
+
+def test_changes_at_the_same_time_are_all_kept(tmp_path: Path) -> None:
+    names = {f"member-{number}" for number in range(16)}
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda name: change(tmp_path, name), names))
+    assert read(tmp_path) == names
