@@ -6,7 +6,6 @@ vote, boot number, head mark or keys. So a restored folder belongs to a new node
 which neither votes nor signs until the members admit it.
 """
 
-import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import islice, takewhile
@@ -119,8 +118,7 @@ def restore_backup(
         raise LedgerError(
             Code.CONFIG_INVALID, f"{node_id} is a node of the genesis file; a backup needs a new id"
         )
-    DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
-    try:
+    with DataFolder.creating(path, genesis, node_id, reserve_bytes):
         (path / "head.mark").unlink()  # a restored node has no right to sign
         _restore_certificates(backup, path)
         newest = SnapshotFolder(backup / "snapshots").newest(up_to)
@@ -130,9 +128,6 @@ def restore_backup(
         if up_to is not None:
             entries = takewhile(lambda entry: entry.index <= up_to, entries)
         return _fill_log(entries, path, reserve_bytes)
-    except BaseException:
-        shutil.rmtree(path)
-        raise
 
 
 def _restore_certificates(backup: Path, path: Path) -> None:

@@ -16,11 +16,12 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from twinledger.consensus import Entry, entry_hash
+from twinledger.consensus import BadConfiguration, Configuration, Entry, EntryKind, entry_hash
 from twinledger.consortium.files.genesis import chain_id
 from twinledger.files import paths
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import epoch_of, head_of
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.heads.records import size_of
@@ -130,13 +131,16 @@ class BackupFolder:
         """Merges a file of certificates with those that the backup already has.
 
         Raises:
-            LedgerError: SNAPSHOT_INVALID.
+            LedgerError: SNAPSHOT_INVALID, BACKUP_INVALID.
             StorageFailure: the disk refused.
         """
+        certificates = decode_certificates(raw)
+        for each in certificates:
+            self._check_not_cut_off(each)
         # A node that is behind the backup knows fewer witness changes than the backup's blocks
         # contain.
         by_size = {size_of(each): each for each in read_certificates(self.path)}
-        by_size |= {size_of(each): each for each in decode_certificates(raw)}
+        by_size |= {size_of(each): each for each in certificates}
         write_certificates(self.path, [by_size[size] for size in sorted(by_size)])
 
     def add_newest_certificate(self, raw: bytes) -> None:
@@ -146,6 +150,7 @@ class BackupFolder:
             LedgerError: BACKUP_INVALID.
             StorageFailure: the disk refused.
         """
+        self._check_not_cut_off(raw)
         stored, reached = self.newest_certificate, max(self.last_index, self.snapshot_height)
         if (_certified_height(stored) if stored else -1) < _certified_height(raw) <= reached:
             write_durably(self._newest_certificate, raw)
@@ -218,6 +223,22 @@ class BackupFolder:
         for path in self._files():
             yield from _entries(path.read_bytes())
 
+    def _check_not_cut_off(self, certificate: bytes) -> None:
+        """Refuses a certificate of a new epoch for a height at which the backup has an old block.
+
+        Until the new epoch is longer than the backup, no block arrives that would reveal this.
+        """
+        height, stored = _certified_height(certificate), self.newest_certificate
+        if stored is None or _epoch(certificate) <= _epoch(stored) or height > self.last_index:
+            return
+        after = _certified_height(stored)
+        if after < self.snapshot_height:
+            return  # the epoch may have opened in a gap
+        opened = sum(after < entry.index <= height and _opens(entry) for entry in self.entries())
+        if _epoch(stored) + opened < _epoch(certificate):
+            detail = f"a recovery has cut off the last blocks of {self.path}; keep it as it is"
+            raise backup_invalid(f"{detail}, and back up into a new folder")
+
     def _files(self) -> list[Path]:
         """Returns the block files in index order, without the leftovers of interrupted writes."""
         return sorted(self._blocks.glob("[0-9]" * _DIGITS))
@@ -250,6 +271,19 @@ def _certified_height(certificate: bytes) -> int:
         return size_of(certificate) - 1
     except LedgerError as error:
         raise backup_invalid(f"its newest certificate: {error.detail}") from error
+
+
+def _epoch(certificate: bytes) -> int:
+    return epoch_of(head_of(certificate).origin)
+
+
+def _opens(entry: Entry) -> bool:
+    """Returns whether an entry opens an epoch."""
+    try:
+        is_configuration = entry.kind is EntryKind.CONFIGURATION
+        return is_configuration and bool(Configuration.decode(entry.payload).record)
+    except BadConfiguration as error:
+        raise backup_invalid(f"the block of height {entry.index}: {error}") from error
 
 
 def _entries(chunk: bytes) -> Sequence[Entry]:

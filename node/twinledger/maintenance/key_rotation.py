@@ -7,7 +7,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
-from twinledger.client import Ledger, Node, Operation, Profile, TransactionReceipt
+from twinledger.client import Ledger, Node, Operation, Profile, Rejected, TransactionReceipt
 from twinledger.client.operations import update_node
 from twinledger.credentials.diagnosis import probe
 from twinledger.credentials.key_files import AskPassphrase, read_key, read_public, read_signing_key
@@ -233,7 +233,7 @@ class SigningRotation:
 
     Attributes:
         keys: The new public keys, 32 bytes each, by WITNESS and LOG.
-        height: The block that recorded them.
+        height: The block that recorded them, or that found them recorded by an earlier attempt.
         in_use: Whether the running node signs with the new witness key; None if the node is not
             running or its witness key was not rotated.
     """
@@ -261,17 +261,19 @@ def rotate_signing(
     folder = settings.keys.folder
     next_signer = NextSigner(settings.node.data_dir / "head.next")
     DataFolder.require_data(settings.node.data_dir)
+    # An earlier attempt may count at any moment, and the node then deletes `head.next`. So that
+    # file is read before the record, and is not written again for the same key.
+    allowed = next_signer.allowed()
     record = _record_of(connection, settings.node.id)
     passphrase = _current_passphrase(folder, ask)
     held = {name: public_keys(folder, name) for name in names}
-    allowed = next_signer.allowed()  # by an earlier attempt, which may still count
     previous = {WITNESS: record.witness_key, LOG: record.log_key}
     new_keys = {
         name: _pending_key(folder, name, previous[name], allowed, passphrase)
         or add_signing_key(folder, name, owner(settings), passphrase)
         for name in names
     }
-    if WITNESS in new_keys:
+    if WITNESS in new_keys and new_keys[WITNESS].public_key != allowed:
         next_signer.allow(new_keys[WITNESS].public_key)
 
     def delete() -> None:
@@ -329,7 +331,12 @@ async def _submit_signing_keys(
     if log := new_keys.get(LOG):
         changes["log_key"] = log.public_key
         changes["log_key_proof"] = prove_key(log, node_id)
-    return await ledger.submit(update_node(node_id, **changes))
+    try:
+        return await ledger.submit(update_node(node_id, **changes))
+    except Rejected as rejected:
+        if rejected.code is not Code.NO_CHANGE:
+            raise
+        return rejected.receipt  # an earlier attempt has just recorded these very keys
 
 
 def _await_in_use(settings: Configuration, next_signer: NextSigner) -> bool | None:

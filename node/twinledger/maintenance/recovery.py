@@ -207,7 +207,8 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
             yield old
     else:
         with opened_copy(data, scratch) as (folder, stores):
-            _execute_committed(folder, stores)
+            if stores.chain.applied_height is not None:
+                _execute_committed(folder, stores, _certified(stores))
             yield Survivor(folder, stores)
 
 
@@ -223,10 +224,8 @@ def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
             DataFolder.open(temporary / "data", min_free_bytes=1, reserve_bytes=1) as folder,
             closing(folder.open_stores()) as stores,
         ):
-            if stores.chain.applied_height is None:
-                stores.chain.apply(genesis_block(Genesis.parse(folder.genesis)))
             stores.heads.note_newest(certificate)
-            _execute_committed(folder, stores)
+            _execute_committed(folder, stores, _certified(stores))
             old = Survivor(folder, stores, is_backup=True)
             _check_certified(old, certificate)
             yield old
@@ -257,12 +256,13 @@ def _check_certified(old: Survivor, certificate: bytes) -> None:
         raise backup_invalid(f"its certificates: {error.detail}") from error
 
 
-def _execute_committed(folder: DataFolder, stores: Stores) -> None:
+def _execute_committed(folder: DataFolder, stores: Stores, certified: int) -> None:
     """Executes the committed entries that the chain lacks, for example after a power cut."""
-    chain, applied = stores.chain, stores.chain.applied_height
-    if applied is None:
-        return
-    parent, certified = Parent.of(chain.header(applied)), _certified(stores)
+    chain = stores.chain
+    if chain.applied_height is None:
+        chain.apply(genesis_block(Genesis.parse(folder.genesis)))
+    applied = chain.applied_height or 0
+    parent = Parent.of(chain.header(applied))
     for entry in log_entries(stores, applied, _committed(stores)):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         chain.apply(execution, certified)  # the fork's proof needs the certified state
@@ -291,6 +291,8 @@ def begin_folder(
 ) -> int:
     """Creates the data folder of a fresh node; returns the last height in its log.
 
+    The log is executed here, so that no folder is left whose node would fail to open the epoch.
+
     Args:
         path: The folder, which must be absent or empty.
         genesis: The genesis file.
@@ -304,10 +306,15 @@ def begin_folder(
             if the survivor's history is not the one that the recovery continues.
         StorageFailure: the disk refused.
     """
-    entries = iter(()) if old is None else _inherited_entries(old, recovery)
-    DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
-    if old is not None and old.stores.log.oldest > 1:
-        begin_with(path, genesis, _snapshot(old, recovery.fork.height))
+    with DataFolder.creating(path, genesis, node_id, reserve_bytes):
+        return 0 if old is None else _inherit(path, old, recovery, reserve_bytes)
+
+
+def _inherit(path: Path, old: Survivor, recovery: RecoveryFile, reserve_bytes: int) -> int:
+    """Fills an empty data folder from a survivor, and executes it; returns its last height."""
+    entries, fork = _inherited_entries(old, recovery), recovery.fork.height
+    if old.stores.log.oldest > 1:
+        begin_with(path, old.folder.genesis, _snapshot(old, fork))
     with (
         DataFolder.open(path, min_free_bytes=1, reserve_bytes=reserve_bytes) as folder,
         closing(folder.open_stores()) as stores,
@@ -316,7 +323,11 @@ def begin_folder(
         previous = Position(last, log.term(last), log.hash(last))
         for batch in batches(followers(previous, (e for e in entries if e.index > last))):
             _write(stores, batch)
-        return int(stores.log.last_index())
+        _execute_committed(folder, stores, fork)
+        if log.last_index() > fork and Survivor(folder, stores).consortium.epoch != recovery.epoch:
+            detail = f"block {fork + 1} was executed, and has not opened epoch {recovery.epoch}"
+            raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
+        return int(log.last_index())
 
 
 def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]:
@@ -328,8 +339,10 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
     if log.oldest - 1 > fork:
         detail = f"the folder's oldest block is {log.oldest}, above the fork at {fork}"
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
-    if log.oldest > 1:
-        _snapshot(old, fork)  # refuses before a folder is created
+    if applied and old.consortium.epoch < recovery.epoch - 1:
+        # Its last blocks may be ones that the earlier recovery cut off, and nothing here can tell.
+        detail = f"the folder is from before the recovery into epoch {recovery.epoch - 1}"
+        raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
     opening = None
     if applied >= fork:
         if header_hash(old.stores.chain.header_bytes(fork)) != recovery.fork.header_hash:

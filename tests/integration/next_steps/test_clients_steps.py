@@ -140,8 +140,9 @@ def test_another_member_votes_on_a_proposal(user: User, devnet: Path):
 
 def test_a_restored_folder_is_audited(user: User, devnet: Path):
     user.type("node", "backup", "--node", "utility-1", "--devnet", devnet, "a backup")
-    restore = ("node", "restore", "a backup", "--id", "utility-2", "--dir", "new data")
-    user.follow(Step.AUDIT, user.type(*restore))
+    refusal = user.fail("node", "audit", "a backup")
+    restored = user.follow(Step.RESTORE, refusal, new_node="utility-2", new_folder="new data")
+    user.follow(Step.AUDIT, restored)
 
 
 def test_a_killed_node_is_restarted_also_if_the_environment_named_the_devnet(

@@ -241,6 +241,7 @@ def test_a_node_takes_the_opening_entry_only_upon_its_fork_and_as_it_was_signed(
 ) -> None:
     recovery = recovery_of(old)
     begin_folder(tmp_path / "fresh", old.folder.genesis, FRESH, recovery, old)
+    shutil.rmtree(tmp_path / "fresh" / "chain")  # so that its log is executed again
     chain = Chain.open(tmp_path / "fresh", kept_heights=END)
     chain.begin()
     judge = ConfigurationCheck(chain.stores.chain, chain.genesis.chain_id)

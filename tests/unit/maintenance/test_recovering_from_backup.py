@@ -7,11 +7,12 @@ import pytest
 from scripts.benchmark.chain import NODE, Chain, admin_of
 from tests.unit.ledger.refusals import refused
 from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
-from tests.unit.maintenance.test_recovering import FRESH, certificate, join_file, opened
+from tests.unit.maintenance.test_recovering import FRESH, KEYS, certificate, join_file, opened
 from tests.unit.snapshots import test_set_certificates as rotating
 from twinledger.client import Identity
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.consortium.recovery.file import RecoveryFile, draft
+from twinledger.consortium.recovery.statement import SignedStatement, build_statement
 from twinledger.ledger.errors import Code
 from twinledger.maintenance.backup import write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
@@ -100,3 +101,40 @@ def test_a_backup_without_a_certificate_of_its_own_history_is_refused(tmp_path: 
     other.close()
     with refused(Code.BACKUP_INVALID, "another history"):
         make_statement(tmp_path / "backup", ADMIN)
+
+
+@pytest.fixture
+def cut_off(tmp_path: Path) -> Path:
+    """A backup of 8 blocks, 3 certified, beside the `fresh` node of a recovery that forks there."""
+    chain = Chain.create(tmp_path / "data")
+    chain.grow(8)
+    backup = backed_up(chain, 3)
+    recovery = drafted(backup).with_signature(admin_of("utility"))
+    with survivor(backup) as old:
+        begin_folder(tmp_path / "fresh", old.folder.genesis, FRESH, recovery, old)
+    fresh = opened(tmp_path / "fresh")
+    fresh.stores.heads.note_newest(certificate(fresh, 5, epoch=1))
+    fresh.close()
+    return backup
+
+
+def test_a_backup_that_a_recovery_has_cut_off_is_not_extended(cut_off: Path) -> None:
+    """The new epoch is still shorter than the backup, so none of its blocks is sent."""
+    with refused(Code.BACKUP_INVALID, "a recovery has cut off"):
+        write_backup(cut_off.with_name("fresh"), cut_off)
+    assert drafted(cut_off).fork.height == 3
+
+
+def test_a_second_recovery_takes_no_blocks_from_before_the_first(cut_off: Path) -> None:
+    """The backup seems to be merely behind, but the first recovery cut off its last blocks."""
+    fresh = opened(cut_off.with_name("fresh"))
+    fresh.grow(5)
+    fresh.stores.heads.note_newest(certificate(fresh, 10, epoch=1))
+    fresh.close()
+    with survivor(fresh.folder.path) as new:
+        stated = SignedStatement.parse(
+            build_statement(new.statement(), {"log_key": KEYS["log_key"]})
+        )
+        second = draft(new.folder.chain_id, 2, new.fork(), [stated], [join_file()])
+    with survivor(cut_off) as old, refused(Code.RECOVERY_OTHER_HISTORY, "from before the recovery"):
+        begin_folder(cut_off.with_name("third"), old.folder.genesis, FRESH, second, old)

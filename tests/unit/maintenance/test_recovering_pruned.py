@@ -6,15 +6,17 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain, admin_of
+from tests.unit.ledger.refusals import refused
 from tests.unit.maintenance.test_recovering import FRESH, certificate, opened
 from tests.unit.maintenance.test_recovering_from_backup import drafted
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_backing_up import backing_up, sent, taken
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.consortium.configuration import load_configuration
+from twinledger.ledger.errors import Code
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import BackupReceiver
-from twinledger.maintenance.recovery import begin_folder, survivor
+from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
 from twinledger.storage.snapshots.format import raft_snapshot
 
 GONE = NodeId("gone-1")
@@ -65,6 +67,23 @@ def test_a_survivor_with_a_snapshot_above_the_fork_gives_the_one_before(chain: C
     snapshot_of(chain)
     chain.close()
     assert recovered(chain.folder.path)[0] == 7
+
+
+def test_no_folder_is_left_whose_first_block_opens_no_epoch(
+    chain: Chain, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    chain.close()
+    monkeypatch.setattr(Survivor, "configuration_at", lambda *_: Configuration((NODE,)))
+    with refused(Code.RECOVERY_OTHER_HISTORY, "has not opened epoch 1"):
+        recovered(chain.folder.path)
+    fresh, volume = (chain.folder.path.with_name(name) for name in ("fresh", "volume"))
+    assert not fresh.exists()
+    volume.mkdir()
+    fresh.symlink_to(volume)
+    with refused(Code.RECOVERY_OTHER_HISTORY, "has not opened epoch 1"):
+        recovered(chain.folder.path)
+    assert fresh.is_symlink()
+    assert not any(volume.iterdir())
 
 
 def test_backups_that_break_off_leave_the_earlier_one_usable(chain: Chain, tmp_path: Path) -> None:

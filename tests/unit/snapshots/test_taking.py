@@ -244,11 +244,42 @@ def test_a_history_that_needs_a_pruned_block_names_the_oldest(grown: Grown) -> N
     assert updates.history(chain.stores.chain, TwinId("pump-1"), newest - 1, 10)
 
 
-def test_nothing_above_the_certified_height_is_pruned(grown: Grown) -> None:
+def test_nothing_is_pruned_for_a_snapshot_above_the_certified_height(grown: Grown) -> None:
+    """After a restart consensus sees the log from that snapshot on; a recovery needs the rest."""
     chain = grown(1100)
     looked(taking(chain))
     looked(taking(chain, keep_blocks=1, certified=50), 3)
-    assert chain.stores.log.oldest == 51
+    assert chain.stores.log.oldest == 1
+
+
+@pytest.fixture
+def always_due(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Snapshots are due and blocks are pruned however little the log has grown."""
+    monkeypatch.setattr("twinledger.node.snapshots.taking.renewed_bytes", lambda _: 0)
+    monkeypatch.setattr("twinledger.node.snapshots.taking.PRUNED_AT_ONCE", 4)
+    monkeypatch.setattr("twinledger.storage.snapshots.format.TRAILING", 2)
+
+
+@pytest.mark.usefixtures("always_due")
+def test_the_newest_certified_snapshot_is_kept_while_nothing_is_certified(chain: Chain) -> None:
+    work = taking(chain, every=1, certified=2)
+    for _ in range(5):
+        chain.grow(1)
+        looked(work)
+    assert [int(path.name[:20]) for path in chain.folder.snapshots.whole()] == [2, 3]
+    (chain.folder.snapshots.whole()[-1] / "damaged").touch()
+    looked(work)
+    assert [int(path.name[:20]) for path in chain.folder.snapshots.whole()] == [2, 5]
+
+
+@pytest.mark.usefixtures("always_due")
+def test_pruning_goes_on_while_certification_is_always_behind_the_snapshots(chain: Chain) -> None:
+    work = taking(chain, every=1, keep_blocks=1)
+    work.certified = lambda: chain.height - 7
+    for _ in range(8):
+        chain.grow(5)
+        looked(work)
+    assert chain.stores.log.oldest > 1
 
 
 def test_pruning_waits_for_the_archive_and_says_so(grown: Grown) -> None:

@@ -320,7 +320,7 @@ def print_recovery(recovery: RecoveryFile, left: int) -> None:
         [
             ("recovery id", recovery.id.hex()),
             ("chain id", recovery.chain_id.hex()),
-            ("opens epoch", recovery.epoch),
+            ("opens epoch", f"{recovery.epoch}; sign only if the ledger has never been in it"),
             ("goes on from height", fork),
             ("may be lost", f"{known} later block; the statements may not know of all"),
             ("signed by", ", ".join(recovery.signed_by) or "nobody"),

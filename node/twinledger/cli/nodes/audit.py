@@ -13,6 +13,8 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner, wants_json
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 
 if TYPE_CHECKING:
@@ -52,6 +54,7 @@ def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path
     from twinledger.maintenance.auditing.content import settings_of
 
     with storage_errors(), _progress() as progress:
+        _refuse_backup(data_dir)
         settings = settings_of(data_dir.resolve(), config)
         report = audit_folder(data_dir, scratch=scratch, progress=progress, settings=settings)
     if wants_json():
@@ -75,6 +78,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
     from twinledger.maintenance.auditing.drill import drill_folder
 
     with storage_errors(), spinner("damaging copies"):
+        _refuse_backup(data_dir)
         exercises = list(drill_folder(data_dir, scratch=scratch))
     if wants_json():
         print_json([_exercise_json(exercise) for exercise in exercises])
@@ -82,6 +86,15 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
         print_table(("DAMAGED", "HOW", "FOUND BY", "CODE", "MESSAGE"), map(_row, exercises))
     missed = [exercise for exercise in exercises if not exercise.passed]
     ctx.exit(EX_DATAERR if missed else 0)
+
+
+def _refuse_backup(path: Path) -> None:
+    from twinledger.maintenance.backup_folder import BackupFolder
+
+    if BackupFolder(path).exists:
+        restore = Step.RESTORE.inline(backup=path)
+        detail = f"{path} is a backup; first make a data folder of it with {restore}"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
 @contextmanager

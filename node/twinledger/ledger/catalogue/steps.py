@@ -90,6 +90,7 @@ class Step(Enum):
     RETRY_READINGS = "connect retry --config CONNECTOR_TOML"
 
     NODE_STATUS = "node status --node NODE --profile PROFILE"
+    RESTORE = "node restore BACKUP --id NEW_NODE --dir NEW_FOLDER"
     AUDIT = "node audit DATA_FOLDER"
     UNDO_DRAIN = "node drain --undo --node NODE --profile PROFILE"
     UNDO_SHUT_OUT = "node shut-out MEMBER --undo --node THEIR_NODE --profile THEIR_PROFILE"

@@ -4,6 +4,9 @@ Snapshots let a new or lagging node catch up without replaying every block. Afte
 consensus sees the log only from shortly before it, but nothing is deleted. Only the retention
 policy deletes blocks, and never one that consensus may still send, that is not yet certified, or
 that the member's archive has not confirmed.
+
+A recovery begins at the newest certified head, however long ago certification stopped. So the next
+snapshot waits until the newest is certified: one of the two that are kept can always serve it.
 """
 
 import asyncio
@@ -60,8 +63,8 @@ class SnapshotTaker:
     """Returns the newest certified height."""
     newest: Manifest | None = None
     """The manifest of the newest snapshot, whether or not it is offered yet."""
-    _certificates_of: int = -1
-    """The height of the newest snapshot that has its certificates beside it."""
+    _offered: Manifest | None = None
+    """The newest snapshot that is certified, and has its certificates beside it."""
     _not_before: int = 0
     """The height at which to try again after a snapshot did not fit on the disk."""
     _reclaimed: int = 0
@@ -97,7 +100,7 @@ class SnapshotTaker:
         if self.newest and self.folder.is_damaged(self.newest):
             return True
         height = self.newest.height if self.newest else 0
-        if applied - height < self.every:
+        if applied - height < self.every or self._offered is not self.newest:
             return False
         return self.newest is None or self.stores.log.bytes_after(height) >= renewed_bytes(
             self.newest
@@ -118,7 +121,7 @@ class SnapshotTaker:
                 raise
             logger.warning("cannot take a snapshot", extra={"reason": error.summary})
             return
-        self.newest, self._certificates_of = taken.manifest, -1
+        self.newest = taken.manifest
         logger.info(
             "took a snapshot",
             extra={"height": taken.manifest.height, "chunks": len(taken.manifest.chunks)},
@@ -133,12 +136,12 @@ class SnapshotTaker:
         """Offers the newest snapshot once it, and so every witness change in it, is certified."""
         if self.newest is None or self.newest.height > self.certified():
             return
-        if self._certificates_of != self.newest.height:
+        if self._offered is not self.newest:  # not `!=`: it may replace a damaged copy of itself
             loop = asyncio.get_running_loop()
             await loop.run_in_executor(
                 self.threads.snapshots, self._store_certificates, self.newest
             )
-            self._certificates_of = self.newest.height
+            self._offered = self.newest
         self.stores.log.compact(
             first_visible_index(self.newest, applied), raft_snapshot(self.newest)
         )
@@ -163,7 +166,7 @@ class SnapshotTaker:
             )
         wanted = min(
             applied + 1 - self.keep_blocks,
-            self.certified() + 1,
+            (self._offered.height if self._offered else 0) + 1,
             self._remembered.start,
             log.first_index(),
         )

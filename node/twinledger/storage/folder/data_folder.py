@@ -22,7 +22,8 @@ must not come up as a fresh voter. The file `folder` is written last and makes i
 import fcntl
 import os
 import shutil
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
@@ -126,8 +127,16 @@ class DataFolder:
                 the other codes of a genesis file that is not complete.
             StorageFailure: the disk failed or is full.
         """
+        with cls.creating(path, genesis, node_id, reserve_bytes):
+            pass
+
+    @staticmethod
+    @contextmanager
+    def creating(path: Path, genesis: bytes, node_id: NodeId, reserve_bytes: int) -> Iterator[None]:
+        """Creates a folder as `create` does, and undoes that if the caller fails to fill it."""
         parsed = Genesis.parse(genesis)
         parsed.require_signed()
+        existed = paths.exists(path)
         _make_directory(path)
         try:
             write_durably(path / "genesis.json", genesis)
@@ -139,8 +148,12 @@ class DataFolder:
             HeadMark.create(path / "head.mark")
             DiskRoom(path, reserve_bytes=reserve_bytes).make_reserve()
             write_durably(path / "folder", encode_folder(FolderRecord(node_id, parsed.chain_id)))
+            yield
         except BaseException:
-            shutil.rmtree(path)
+            for each in path.iterdir():
+                (shutil.rmtree if paths.is_dir(each) else os.unlink)(each)
+            if not existed:  # else it is the operator's: perhaps a mount point, or a link
+                path.rmdir()
             raise
 
     @classmethod

@@ -326,9 +326,9 @@ class SnapshotFolder:
                 snapshot.path.rename(path)
                 sync_directory(self._path)
             whole = self.whole()
-            surplus = [each for each in whole[:-KEPT] if keep is None or each != keep.path]
+            sound = [each for each in whole if not paths.exists(each / _DAMAGED)]
             for old in whole:
-                if old in surplus or paths.exists(old / _DAMAGED):
+                if old not in sound[-KEPT:] and (keep is None or old != keep.path):
                     shutil.rmtree(old)
         return SnapshotFiles(path, snapshot.manifest)
 

@@ -3,6 +3,7 @@
 import os
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -176,6 +177,27 @@ def test_a_repeated_rotation_submits_the_same_key_while_the_first_attempt_may_co
     for file in kept:
         os.utime(file, (0, file.stat().st_mtime - age_seconds))
     assert len(attempt()) == len(kept) + added
+
+
+@pytest.mark.usefixtures("admin", "terminal", "recorded")
+def test_a_repeated_rotation_is_completed_if_the_first_attempt_counts_meanwhile(
+    talk: Run, node: FakeNode, config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rotate = ("node", "rotate-key", "--config", config, "--witness", "--unverified")
+    node.steps.append(Refusal("BAD_SIGNATURE"))
+    assert "the new key stays" in talk(*rotate, text=f"{ADMIN}\n{NODE}\n").stderr
+    record_of = signing._record_of
+
+    def overtaken(*arguments: Any) -> Any:
+        (config.with_name("data") / "head.next").unlink()  # the node switches to the new key
+        return record_of(*arguments)
+
+    monkeypatch.setattr(signing, "_record_of", overtaken)
+    node.ledger.outcomes.append("NO_CHANGE")
+    done = talk(*rotate, text=f"{ADMIN}\n{NODE}\n")
+    assert done.exit_code == 0, done.output
+    (change,) = operations(node)
+    assert [*public_keys(config.with_name("keys"), WITNESS)] == [change.update_node.witness_key]
 
 
 @pytest.mark.usefixtures("admin")
