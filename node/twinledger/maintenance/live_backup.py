@@ -80,6 +80,7 @@ class BackupReceiver:
         self.request = BackupRequest(after_height=out.last_index, snapshot_id=out.snapshot_id)
         self.height: int | None = None
         self._out, self._chain_id = out, chain_id
+        self._has_begun = False
 
     def store(self, part: BackupResponse) -> None:
         """Stores one part.
@@ -93,6 +94,9 @@ class BackupReceiver:
                 if chain_id_of(part.genesis) != self._chain_id:
                     raise backup_invalid("the node's genesis file is of another chain")
                 self._out.begin(part.genesis)
+                self._has_begun = True
+            case _ if not self._has_begun:  # the folder may hold something else, or another chain
+                raise backup_invalid("a part of it came before the genesis file")
             case "certificates":
                 self._out.add_certificates(part.certificates)
             case "manifest":

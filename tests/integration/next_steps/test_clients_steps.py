@@ -140,7 +140,7 @@ def test_another_member_votes_on_a_proposal(user: User, devnet: Path):
 
 def test_a_restored_folder_is_audited(user: User, devnet: Path):
     user.type("node", "backup", "--node", "utility-1", "--devnet", devnet, "a backup")
-    refusal = user.fail("node", "audit", "a backup")
+    refusal = user.fail("CONFIG_INVALID", "node", "audit", "a backup")
     restored = user.follow(Step.RESTORE, refusal, new_node="utility-2", new_folder="new data")
     user.follow(Step.AUDIT, restored)
 

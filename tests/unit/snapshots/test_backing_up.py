@@ -204,6 +204,8 @@ def test_a_backup_of_another_chain_or_with_a_gap_is_refused(tmp_path: Path) -> N
     stranger = BackupReceiver(BackupFolder(tmp_path / "a"), bytes(32))
     with refused("of another chain"):
         stranger.store(parts[0])
+    with refused("before the genesis file"):
+        stranger.store(parts[1])
     receiver = BackupReceiver(BackupFolder(tmp_path / "b"), chain.genesis.chain_id)
     for part in parts:
         receiver.store(part)
