@@ -3,7 +3,7 @@
 A series that is hidden from the reader is answered like one without samples.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from sqlalchemy import Select, false, func, select
@@ -22,7 +22,7 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.view import Allowance, View
 from twinledger.predictions import form, scoring
 from twinledger.predictions.form import (
     Prediction,
@@ -134,6 +134,7 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
     query = query.where(_CHANGES.height <= view.height, ~_CHANGES.removed)
     query = query.order_by(_CHANGES.version.desc()).limit(limit + 1)
     rows = view.rows(query) if view.visibility.reads(predictor, _KEY) else ()
+    view = replace(view, allowance=Allowance())  # a page has several scores, each of many items
     stored, examined, points, fault = list[_Stored](), 0, 0, ""
     for row in rows[:limit]:
         value = past_values.changed_value(view, predictor, row)

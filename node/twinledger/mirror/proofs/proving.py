@@ -26,7 +26,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
-from twinledger.mirror.reading import chain, history
+from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
@@ -133,8 +133,7 @@ async def prove_twin(
     """Returns the proof of a whole twin, or of those parts that the identity may read."""
 
     def prepare(view: View) -> int:
-        view.twin(twin_id)
-        return view.height
+        return twins.get(view, twin_id).height  # refuses a twin too large to verify and compare
 
     height = await mirror.ask(identity, prepare, at=height)
     whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height))

@@ -16,7 +16,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
-from twinledger.mirror.database import schema, values
+from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     HistoryEntry,
@@ -38,8 +38,12 @@ from twinledger.twins.records import TwinRecord
 from twinledger.v1 import twin_service_pb2 as pb
 
 WATCHED_MAX: Final = 100
-BYTES_MAX: Final = 4 << 20
-"""An answer ends with the transaction that takes it past so many bytes, with its receipt."""
+BYTES_MAX: Final = 1 << 20
+"""A page ends with the transaction that takes it past so many bytes, with its receipt.
+
+An item of a list takes 4 bytes there, so this also bounds the items that are written out."""
+_NEWEST_BYTES_MAX: Final = 4 << 20
+"""The same for the newest updates or events, after which no page follows."""
 BLOCKS_EXAMINED: Final = 1_000
 """The most blocks in which one question looks for updates of any twin."""
 
@@ -86,7 +90,7 @@ def of_twin(
     examined = limit if until_us is None else PAGE_MAX
     rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(examined + 1))
     updates, version = list[TwinUpdate](), 0
-    for message in _read(view, rows[:examined]):
+    for message in _read(view, rows[:examined], BYTES_MAX):
         update, version = TwinUpdate.from_message(view.visibility.update(message)), message.version
         if until_us is None or _first_time_us(update) <= until_us:
             updates.append(update)
@@ -196,7 +200,7 @@ def updates_after(
         rest = query.where(_UPDATES.height == end.height, _UPDATES.transaction_index == end.index)
         rest = rest.where(_UPDATES.operation_index > rows[-1].operation_index)
         rows = [*rows, *view.rows(rest.order_by(*_POSITION))]
-    messages = [*_read(view, rows)]
+    messages = [*_read(view, rows, BYTES_MAX)]
     if len(messages) < len(rows):
         end = _cursor_of(rows[len(messages) - 1])
     updates = updates_of_block([*disclosed(view, messages)], cursor)
@@ -250,11 +254,13 @@ def updates_in(view: View, height: int, index: int) -> tuple[list[pb.TwinUpdate]
     return updates, len(signed) + len(receipt)
 
 
-def _read(view: View, locations: Iterable[Row[Any]]) -> Iterator[pb.TwinUpdate]:
-    """Yields the whole updates at some locations, until their transactions exceed `BYTES_MAX`."""
+def _read(
+    view: View, locations: Iterable[Row[Any]], bytes_max: int = _NEWEST_BYTES_MAX
+) -> Iterator[pb.TwinUpdate]:
+    """Yields the whole updates at some locations, until their transactions exceed `bytes_max`."""
     read_bytes = 0
     for position, group in groupby(locations, attrgetter("height", "transaction_index")):
-        if read_bytes > BYTES_MAX:
+        if read_bytes > bytes_max:
             return
         updates, size = updates_in(view, *position)
         read_bytes += size
@@ -300,8 +306,8 @@ def _changes(
 ) -> Iterator[tuple[int, ValueChange]]:
     """Yields the readable changes of some versions, by key.
 
-    One is left out if its value is unknown, or if the old one is too large for the view. The new
-    values are no larger than their transactions.
+    One is left out if its value is unknown, or too large for the view. The new values have no more
+    characters than their transactions allow.
     """
     change, earlier = schema.changes.c, alias(schema.changes, "changes")
 
@@ -320,11 +326,13 @@ def _changes(
     for version, key, removed, json, small, large in view.rows(query):
         if key.startswith(RELATIONSHIP_PREFIX) or not (removed or json):
             continue
-        if large and not large_values.fits(view, large):
+        if not (large_values.fits(view, large) if large else large_values.may_decode(view, small)):
             continue
         if "/" not in key or view.visibility.reads(twin_id, key):
             old_json = small
             if large:
                 old_json = large_values.fetch(view, large, old(earlier.c.json, key, version))
-            before, after = (text and values.value_of(text) for text in (old_json, json))
-            yield version, ValueChange(key, before, after, old_json is not None, removed)
+            before = large_values.decode(view, old_json)
+            if large_values.may_decode(view, json):
+                after = large_values.decode(view, json)
+                yield version, ValueChange(key, before, after, old_json is not None, removed)

@@ -98,7 +98,8 @@ def value_at(
         changes = select(*CHANGE_COLUMNS).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
         changes = changes.where(_CHANGES.version <= version).order_by(_CHANGES.version.desc())
         if row := view.row(changes.limit(1)):
-            return PastValue(changed_value(view, twin_id, row), row.version, row.time_us)
+            value = _decoded(view, row.json) if row.json else changed_value(view, twin_id, row)
+            return PastValue(value, row.version, row.time_us)
     elif row := view.row(
         select(_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.number, _SAMPLES.json)
         .where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == key.removeprefix(SERIES_PREFIX))
@@ -107,19 +108,27 @@ def value_at(
         .order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc(), _SAMPLES.position.desc())
         .limit(1)
     ):
-        return PastValue(values.sample_of(row.number, row.json), row.version, row.time_us)
+        return PastValue(_decoded(view, row.json, row.number), row.version, row.time_us)
     return PastValue(UNKNOWN if version and _may_be_pruned(view, twin_id, key) else MISSING)
 
 
+def _decoded(view: View, json: str | None, number: float | None = None) -> object:
+    may_decode = large_values.may_decode(view, json)
+    return large_values.decode(view, json, number) if may_decode else UNKNOWN
+
+
 def changed_value(view: View, twin_id: str, change: Row[Any]) -> object:
-    """Returns the value in a row of `CHANGE_COLUMNS`, or MISSING or UNKNOWN."""
+    """Returns the value in a row of `CHANGE_COLUMNS`, or MISSING or UNKNOWN.
+
+    A small one takes nothing from the view's allowance: the caller bounds its rows.
+    """
     if change.removed:
         return MISSING
     if change.large and large_values.fits(view, change.large):
         query = select(_CHANGES.json).filter_by(
             twin_id=twin_id, key=change.key, version=change.version
         )
-        return values.value_of(large_values.fetch(view, change.large, query))
+        return large_values.decode(view, large_values.fetch(view, change.large, query))
     return UNKNOWN if change.json is None else values.value_of(change.json)
 
 

@@ -15,7 +15,7 @@ from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.database import schema, values
+from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
     Bucket,
     Chart,
@@ -104,9 +104,9 @@ def page(
 
     def value_of(row: Row[Any]) -> CanonicalValue:
         if not row.large:
-            return values.sample_of(row.number, row.json)
+            return large_values.decode(view, row.json, row.number)
         whole = rows.of(twin_id, table.c.json).where(table.c.version == row.version)
-        return values.value_of(large_values.fetch(view, row.large, whole))
+        return large_values.decode(view, large_values.fetch(view, row.large, whole))
 
     samples = [
         Sample(row.time_us, value_of(row), row.version, tuple(row.authors.split()))

@@ -9,7 +9,7 @@ from sqlalchemy import and_, func, select, union_all
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database import schema, values
+from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
@@ -102,7 +102,7 @@ def values_at(
 ) -> dict[str, Point]:
     """Returns the value at a path by twin id, for the first `limit` twins that have one.
 
-    It is for maps: large values of properties are left out.
+    It is for maps: large values of properties, and those beyond the view's allowance, are left out.
 
     Args:
         view: The view.
@@ -126,8 +126,8 @@ def values_at(
         columns = _point_columns(moment, twin.c.twin_id, key)
         query = select(twin.c.twin_id, *columns).where(moment.has(twin.c.twin_id, [key]), chosen)
         for twin_id, number, json, *rest in view.rows(query.order_by(twin.c.twin_id).limit(limit)):
-            if number is not None or json is not None:
-                points[twin_id] = Point(key, values.sample_of(number, json), *rest)
+            if (number is not None or json is not None) and large_values.may_decode(view, json):
+                points[twin_id] = Point(key, large_values.decode(view, json, number), *rest)
     return dict(sorted(points.items())[:limit])
 
 

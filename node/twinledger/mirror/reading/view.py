@@ -16,13 +16,16 @@ from twinledger.twins.visibility import Visibility
 
 LARGE_CHARACTERS_MAX: Final = 8 << 20
 """The JSON of all large values that one question may fetch."""
+ITEMS_MAX: Final = 200_000
+"""The items of all lists and maps that one question may decode, besides those of one more value."""
 
 
 @dataclass(slots=True)
 class Allowance:
-    """The characters of large values that a question may still fetch."""
+    """The characters of large values that a question may still fetch, and the items to decode."""
 
     characters: int = LARGE_CHARACTERS_MAX
+    items: int = ITEMS_MAX
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,6 +30,8 @@ from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
 
 _NEW_ID: Final = "x" * 12
 """Stands for the digits in the id of a created twin, which nobody can know beforehand."""
+_ITEM_WORK: Final = 10
+"""The work of writing out one byte of a list or map, which may be a whole item."""
 
 
 class Judgement(NamedTuple):
@@ -158,7 +160,11 @@ class Judge:
             RuleInput.of(path, self._before.at(path), self._after.at(path))
             for path in sorted(self.definition.expression.paths)
         )
-        self.counts.work += sum(len(encode(each.before) + encode(each.after)) for each in inputs)
+        self.counts.work += sum(
+            len(encode(value)) * (_ITEM_WORK if isinstance(value, list | dict) else 1)
+            for each in inputs
+            for value in (each.before, each.after)
+        )
         return inputs
 
     def _is_bound(self) -> bool:

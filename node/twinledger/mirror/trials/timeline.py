@@ -14,12 +14,14 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
 from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
+from twinledger.mirror.reading.sql.large_values import items_in
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
 TWIN_FIELDS: Final = ("model",)
 """The keys in `changes` that decide whether a rule binds a twin."""
 
+_ITEMS_PER_ROW: Final = 8
 _CHARACTERS_PER_ROW: Final = 64
 _CHANGES: Final = schema.changes.c
 _SAMPLES: Final = schema.samples.c
@@ -126,7 +128,8 @@ class Timeline:
         with self.view.connection.execute(query) as result:
             for row in result:
                 rows.append(row)
-                weight += 1 + (len(row.json or "") // _CHARACTERS_PER_ROW if has_json else 0)
+                json = (row.json or "") if has_json else ""
+                weight += 1 + len(json) // _CHARACTERS_PER_ROW + items_in(json) // _ITEMS_PER_ROW
                 if weight > rows_max:
                     break
         self.rows_read = max(self.rows_read, weight)

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.integration.mirror.api.rig import DAY_US, HOUR_US, KEPT_HEIGHTS, Rig, restricted
+from tests.unit.ledger.refusals import refused
 from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
@@ -16,6 +17,8 @@ from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.proofs import proving, vouching
 from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
+from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.view import ITEMS_MAX
 from twinledger.proofs.verify import verify
 
 DAY = {"from": "2025-01-01", "to": "2025-01-02"}
@@ -46,6 +49,15 @@ def test_a_current_value_is_proven_by_the_state_and_an_old_one_by_its_transactio
         "transaction",
         first.transaction_id.hex(),
     )
+
+
+def test_a_twin_with_too_many_items_is_refused_before_the_node_proves_it(rig: Rig, monkeypatch):
+    rig.write(op.create_twin("p-full", set={"a": [{}], "b": [{}]}))
+    monkeypatch.setattr(large_values, "items_in", lambda json: ITEMS_MAX * (json == "[{}]"))
+    assert proof_of(rig, "/twins/p-full/values/b")["facts"]["leaf"]["value"] == [{}]
+    monkeypatch.delattr(proving, "_fetch")
+    with refused(Code.ANSWER_TOO_LARGE):
+        rig.run(proving.prove_twin(rig.mirror, ADMIN, "p-full"))
 
 
 def test_an_old_sum_is_proven_by_the_state_while_the_node_keeps_it(rig: Rig):

@@ -1,8 +1,9 @@
 """One twin cannot spoil the questions about all of them."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -14,13 +15,15 @@ from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.explorer.pages.twins import _listing
 from twinledger.mirror.graphs import answers, maps
-from twinledger.mirror.reading import details, history, menus, samples, twins
+from twinledger.mirror.reading import details, history, menus, past_values, samples, twins
 from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.view import Allowance, View
 
 LARGE = "x" * 2_000
 BEFORE_DELETION = 3
+FEW_MAPS: Any = [{}] * 10
 
 
 @pytest.fixture(
@@ -80,6 +83,63 @@ def test_the_overview_the_list_and_the_map_fetch_no_large_value(view: View):
     for brief in (view.briefly(), view.at(BEFORE_DELETION).briefly()):
         listed = twins.page(brief, columns=["note"]).items
         assert [len(each.values) for each in listed] == [1, 1, 0]
+
+
+@pytest.fixture(scope="module")
+def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mirrored]:
+    """Twins with lists of empty maps; at the next height those of `full` are gone."""
+    with Mirrored(tmp_path_factory.mktemp("filled") / "mirror.sqlite") as mirrored:
+        lists: Any = {"a": FEW_MAPS, "b": FEW_MAPS, "large": [{}] * 400, "x": 1}
+        mirrored.run(
+            op.create_twin("full", set=lists),
+            op.record("full", {"s": [(START_US - each, FEW_MAPS) for each in (1, 0)]}),
+            op.create_twin("other", set={"a": FEW_MAPS}),
+            op.create_twin("plain", set={"a": "," * 50}),
+            op.create_twin("wordy", set={"b": "x" * 1_000, "c": "x" * 1_000}),
+        )
+        mirrored.run(op.update_twin("full", delete=["a", "b", "large"]))
+        yield mirrored
+
+
+@pytest.fixture
+def tight(filled: Mirrored) -> Iterator[Callable[[], View]]:
+    """Returns views of the filled twins that may decode fewer items than any of their lists has."""
+    with filled.database.reading(None) as connection:
+        view = View.open(connection, "utility/admin", START_US)
+        yield lambda: replace(view.at(view.height - 1), allowance=Allowance(items=len(FEW_MAPS)))
+
+
+def test_an_answer_with_too_many_items_is_refused_however_small_its_values(tight):
+    with refused(Code.ANSWER_TOO_LARGE):
+        twins.get(tight(), "full")
+    with refused(Code.ANSWER_TOO_LARGE):
+        twins.page(tight(), columns=["a"])
+    with refused(Code.ANSWER_TOO_LARGE):
+        samples.page(tight(), "full", "s")
+    with refused(Code.ANSWER_TOO_LARGE):
+        twins.get(tight(), "wordy")
+
+
+def test_no_number_of_items_spoils_the_list_of_the_explorer(tight):
+    page = _listing(tight(), [], "id", ["a"], None).page
+    assert [each.id for each in page.items if "a" in each.values] == ["full", "other", "plain"]
+
+
+def test_a_twin_with_too_many_items_can_be_read_value_by_value_and_repaired(tight):
+    large: Any = details.one_value(tight(), "full", ["reported/large"])
+    assert large.value == [{}] * 400
+    assert samples.page(tight(), "full", "s", limit=1).items[0].value == FEW_MAPS
+    created = history.of_twin(tight(), "full").items[-1]
+    assert [each.key for each in created.changes if "/" in each.key] == ["reported/a", "reported/x"]
+    repaired = twins.get(tight().at(tight().newest_height), "full")
+    assert repaired.values.keys() == {"reported/x", "telemetry/s"}
+
+
+def test_maps_and_the_inputs_of_rules_go_on_without_the_items_beyond_the_allowance(tight):
+    assert list(twins.values_at(tight(), "a")) == ["full", "plain"]
+    view, keys = tight(), ("reported/a", "reported/b", "telemetry/s", "reported/x")
+    inputs = [past_values.value_at(view, "full", key, 2).value for key in keys]
+    assert inputs == [FEW_MAPS, past_values.UNKNOWN, past_values.UNKNOWN, 1]
 
 
 def test_buckets_at_the_ends_of_time_fit_into_64_bits(view: View):

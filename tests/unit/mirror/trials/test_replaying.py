@@ -181,6 +181,17 @@ def test_a_trial_says_where_its_work_ran_out(mirrored, monkeypatch, work, at):
     assert (trial.complete, trial.notes[-1].startswith(f"Cut short {at}")) == (False, True)
 
 
+@pytest.mark.parametrize(("condition", "updates"), [("has(v) && false", 20), ("has(v)", 1)])
+def test_the_items_that_a_trial_reads_or_lists_are_work(tmp_path, monkeypatch, condition, updates):
+    monkeypatch.setattr(replaying, "WORK_MAX", 25_000)
+    with Mirrored(tmp_path / "items.sqlite") as mirrored:
+        for twin_id, value in (("a", [{}] * 330), ("b", 1)):
+            mirrored.run(op.create_twin(twin_id, model=MODEL))
+            mirrored.run(*[op.update_twin(twin_id, set={"v": value})] * updates)
+        trial = tried(mirrored, f"when {condition} then raise odd")
+    assert trial.notes[-1].startswith("Cut short")
+
+
 def test_a_trial_says_that_history_is_pruned(mirrored, tmp_path):
     with Mirrored(tmp_path / "late.sqlite") as late:
         late.writer.append([*pruned(*mirrored.blocks[1:4]), *mirrored.blocks[4:]])

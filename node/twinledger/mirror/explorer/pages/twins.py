@@ -1,10 +1,12 @@
 """The list of twins: search, filters, sorting and pages."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
@@ -18,7 +20,7 @@ from twinledger.mirror.reading.answers import (
     Value,
     is_series,
 )
-from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.view import Allowance, View
 from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
@@ -115,7 +117,9 @@ def _listing(
     columns = [path for path in dict.fromkeys(asked) if path != "id"]
     columns += [key for key in usual if not any(key in filters.keys_of(each) for each in columns)]
     columns = columns[: _COLUMNS_OF_A_MODEL if where.model else _CANDIDATES]
-    page = twins.page(view.briefly(), where, sort=sort, columns=columns, limit=_PAGE, after=after)
+    # Its few small values need no allowance, with which some twins could spoil it for everybody.
+    brief = replace(view.briefly(), allowance=Allowance(items=INT_MAX))
+    page = twins.page(brief, where, sort=sort, columns=columns, limit=_PAGE, after=after)
     return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms)
 
 

@@ -41,10 +41,10 @@ def current_properties(
     columns = *_columns(table), key.label("key"), version.label("version")
     for row in moment.view.rows(select(*columns).where(where)):
         if not row.large:
-            yield row.twin_id, _value(row, row.json, row.version)
+            yield row.twin_id, _value(moment.view, row, row.json, row.version)
         elif not moment.view.brief:
             json = large_values.fetch(moment.view, row.large, _json_of(schema.properties, row))
-            yield row.twin_id, _value(row, json, row.version)
+            yield row.twin_id, _value(moment.view, row, json, row.version)
 
 
 def _columns(table: FromClause) -> list[Sql]:
@@ -67,7 +67,7 @@ def current_links(moment: Moment, table: FromClause, where: Sql) -> Iterator[tup
     version = moment.change(table.c.source_id, key, known_version)
     columns = key.label("key"), version.label("version")
     for row in moment.view.rows(select(table, *columns).where(where)):
-        yield row.source_id, _value(row, None, row.version)
+        yield row.source_id, _value(moment.view, row, None, row.version)
 
 
 def link_key(table: FromClause) -> Sql:
@@ -91,10 +91,10 @@ def past_parts(
         if row.twin_id is None or row.removed:
             continue
         if row.json or row.key.startswith(RELATIONSHIP_PREFIX):
-            yield row.twin_id, _value(row, row.json, row.known)
+            yield row.twin_id, _value(moment.view, row, row.json, row.known)
         elif row.large and not moment.view.brief:
             json = large_values.fetch(moment.view, row.large, _json_of(schema.changes, row))
-            yield row.twin_id, _value(row, json, row.known)
+            yield row.twin_id, _value(moment.view, row, json, row.known)
 
 
 def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
@@ -120,7 +120,8 @@ def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tupl
     own = (series.c[name] for name in ("twin_id", "name", "time_us", "number", "json", "version"))
     for row in moment.view.rows(select(*own, *origin).select_from(joined)):
         if row.time_us is not None:
-            value, key = values.sample_of(row.number, row.json), SERIES_PREFIX + row.name
+            value = large_values.decode(moment.view, row.json, row.number)
+            key = SERIES_PREFIX + row.name
             yield row.twin_id, Value(key, value, row.time_us, row.version, values.origin_of(row))
 
 
@@ -159,9 +160,9 @@ def known_version(change: FromClause) -> Sql:
     )
 
 
-def _value(row: Row[Any], json: str | None, version: int | None) -> Value:
+def _value(view: View, row: Row[Any], json: str | None, version: int | None) -> Value:
     origin = values.origin_of(row)
-    value = None if json is None else values.value_of(json)
+    value = large_values.decode(view, json)
     return Value(row.key, value, origin.effective_time_us, version, origin)
 
 
