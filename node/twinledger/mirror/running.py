@@ -35,7 +35,7 @@ def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
     app = guard.guarded_application(mirror, settings)
     metrics.mount(app, mirror)
 
-    @app.get("/readyz", include_in_schema=False)
+    @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
     async def ready() -> PlainTextResponse:
         await mirror.require_ready()
         return PlainTextResponse("ok\n")

@@ -91,11 +91,11 @@ class MirrorRun:
             finally:
                 process.kill()
 
-    def get(self, path: str) -> tuple[int, str]:
+    def get(self, path: str, method: str = "GET") -> tuple[int, str]:
         """Returns the status and the body of an answer over plain HTTP."""
         address = self.url.removeprefix("http://")
         with closing(http.client.HTTPConnection(address, timeout=WITHIN_S)) as connection:
-            connection.request("GET", path)
+            connection.request(method, path)
             response = connection.getresponse()
             return response.status, response.read().decode()
 

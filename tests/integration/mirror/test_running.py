@@ -20,6 +20,7 @@ def test_a_running_mirror_reports_its_address_its_height_and_its_node(served: Mi
     height = submit(served.layout, op.create_twin("running-1")).height
     served.wait_for(height)
     assert [served.get(path)[0] for path in ("/healthz", "/readyz")] == [200, 200]
+    assert served.get("/readyz", "HEAD") == (200, "")
     assert served.metric("node_up") == 1
     until(lambda: answer("mirror", "status", *served.where)["phase"] == "following", "its phase")
     status = answer("mirror", "status", *served.where)

@@ -215,7 +215,7 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 )
 @click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option("--owner", default="", help="Only twins of this member.")
-@click.option("--model", default="", help="Only twins of this model.")
+@click.option("--model", default="", help="Only twins of this model, by its whole id (dtmi:...).")
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
 @connection_options
 def list_twins(prefix: str, owner: str, model: str, active: bool, connection: Connection) -> None:

@@ -119,7 +119,7 @@ MIRROR: dict[Code, Entry] = {
     # Questions.
     Code.BAD_FILTER: Entry(
         "The filter is not understood",
-        "Write it as PATH=VALUE or PATH.OPERATOR=VALUE, for example pressure.gt=5.",
+        "Correct what the message names. A test of a value is written like pressure.gt=5.",
         INVALID,
     ),
     Code.BAD_CURSOR: Entry(
@@ -156,7 +156,7 @@ MIRROR: dict[Code, Entry] = {
     # Logins and requests.
     Code.CROSS_SITE: Entry(
         "The request comes from another site",
-        "Open the mirror at its own address.",
+        "Open the mirror at its own address. Serve your own page from there too (docs/rest.md).",
         DENIED,
     ),
     Code.NOT_LOCAL: Entry(

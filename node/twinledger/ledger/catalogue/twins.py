@@ -79,9 +79,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_VALUE: Entry(
         "The ledger cannot store this value",
-        "Use a number, text, true or false, null, bytes, a time, a list or a map (docs/json.md)."
-        " In gRPC set exactly one kind, and order a map's keys, of 1 to 128 bytes each, by their"
-        " bytes.",
+        "Use a number, text, true or false, null, bytes, a time with its zone, a list or a map"
+        " (docs/json.md).",
         INVALID,
     ),
     Code.PROPERTY_NOT_FOUND: Entry(

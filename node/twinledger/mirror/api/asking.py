@@ -90,7 +90,10 @@ async def _filtering(request: Request) -> Asking:
     pairs = _undeclared(request)
     for name, _ in pairs:
         if name in _NOT_CONDITIONS:
-            detail = f"{_unknown(request, name)}; write {name}.eq to test a value of that name"
+            detail = (
+                f"{_unknown(request, name)}, and the filters id, model, owner and retired;"
+                f" write {name}.eq to test a value of that name"
+            )
             raise LedgerError(Code.BAD_REQUEST, detail)
     _check_times(request)
     return Asking(request, filters.parse(pairs))

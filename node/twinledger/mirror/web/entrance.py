@@ -23,7 +23,8 @@ from twinledger.mirror.web.passwords import browser_mark
 from twinledger.mirror.web.sessions import key_of
 
 OPEN_REQUESTS: Final = frozenset(
-    {("GET", "/login"), ("POST", "/login"), ("POST", "/logout"), ("GET", "/healthz")}
+    {("GET", "/login"), ("POST", "/login"), ("POST", "/logout")}
+    | {("GET", "/healthz"), ("HEAD", "/healthz")}  # many uptime checks send HEAD
 )
 _OWN_TARGET: Final = re.compile(r"/(?!/)[!-\[\]-~]{0,2000}")
 """A path of this site. Browsers read a backslash as a slash and skip tabs, so neither may occur."""

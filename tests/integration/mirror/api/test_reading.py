@@ -101,6 +101,7 @@ def test_a_slip_that_would_match_nothing_is_refused_with_its_remedy(rig: Rig):
         "/twins?time=2025-01-01": "no parameter 'time'",
         "/twins?page=2": "page.eq",
         "/twins?prefix=r-": "no parameter 'prefix'",
+        "/twins?prefix=r": "the filters id, model",
         "/ranking/flow?from=now&to=now-1h": "from is later than to",
         "/twins/r-book/samples/page?from=1735689600000": "write 1735689600000000",
         "/twins/r-book?time=1735689600": "write 1735689600000000",

@@ -88,6 +88,7 @@ def paths_of(routes, prefix: str = "") -> set[str]:
 def test_no_route_answers_without_a_login(served):
     with served.program() as stranger:
         assert stranger.get(served.url + "/healthz").text == "ok\n"
+        assert stranger.head(served.url + "/healthz").status_code == 200
         paths = paths_of(served.app.routes)
         assert {"/api/v1/openapi.json", "/metrics", "/_nicegui_ws/x", "/favicon.ico"} <= paths
         tricks = {
