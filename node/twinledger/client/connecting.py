@@ -31,7 +31,7 @@ from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile, TrustedNode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
@@ -244,7 +244,7 @@ class _Connector:
         if self._refreshing is not None:
             await cancel_and_wait(self._refreshing)
         try:
-            await self._light.close()
+            await self._light.save()
         except LedgerError as error:
             # Raising here would replace the result of the caller's own work.
             _logger.warning("cannot save the newest head: %s", error.message)
@@ -254,12 +254,9 @@ class _Connector:
 
     async def _refresh_head(self) -> None:
         """Fetches the newest certified head, if there is one, to update the trusted nodes."""
-        try:
+        # Writing needs no certified head, and a read will ask again.
+        with suppress_codes(*RETRYABLE, *TLS_MISCONFIGURED):
             await self._light.fresh(timeout_seconds=_FIRST_HEAD_SECONDS, seen=False)
-        except LedgerError as error:
-            if error.code not in RETRYABLE | TLS_MISCONFIGURED:
-                raise
-            # Writing needs no certified head, and a read will ask again.
 
     async def _keep_refreshing(self) -> None:
         """Refreshes the head regularly, so that a write-only client notices new certificates."""

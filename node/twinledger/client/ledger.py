@@ -19,6 +19,7 @@ from twinledger.client.predictions import Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead, prove_trace, verified
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.past import Moment, Past
+from twinledger.client.reading.plain_reads import get_transaction
 from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
@@ -293,7 +294,8 @@ class Ledger:
         Raises:
             LedgerError: BAD_REQUEST if the id is not 32 bytes.
         """
-        return await self._reads.transaction(transaction_id, timeout_seconds)
+        prove_receipt = self._reads.prove_receipt
+        return await get_transaction(self._session, transaction_id, timeout_seconds, prove_receipt)
 
     async def block(self, height: int, *, timeout_seconds: Seconds | None = None) -> Block:
         """Returns the block at a height; 0 is genesis.

@@ -17,7 +17,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import ChangedProperty, Twin
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PropertyValue
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import encode
@@ -85,7 +85,9 @@ class Migration:
                 raise DoesNotFit(await self._misfits())
             transaction = self._operations(twin)
             try:
-                return await (self._simulate if dry_run else self._submit)(transaction)
+                if dry_run:
+                    return await self._simulate(transaction)
+                return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
             except Rejected as rejected:
                 if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
                     raise DoesNotFit(misfits) from rejected
@@ -96,10 +98,6 @@ class Migration:
         own = self.sender.signer().identity
         others = [each.name for each in self.authors if each.name != own]
         return await self.sender.simulate(transaction, self.timeout_seconds, others)
-
-    async def _submit(self, transaction: Sequence[Operation]) -> TransactionReceipt:
-        signed = await self.sender.sign(transaction, self.authors)
-        return receipt_of(await self.sender.submit(signed, timeout_seconds=self.timeout_seconds))
 
     async def _twin(self, twin_id: str) -> Twin:
         return await self.reads.twin(twin_id, self.timeout_seconds)

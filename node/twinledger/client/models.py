@@ -3,7 +3,7 @@
 import asyncio
 import json
 import os
-from collections.abc import AsyncGenerator, Container, Iterable, Mapping, MutableSequence, Sequence
+from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -16,7 +16,7 @@ from twinledger.client.operations import Operation, register_model
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
@@ -95,7 +95,9 @@ class Models:
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):
             try:
-                await self._register(models, receipts, timeout_seconds)
+                for transaction in await self._plan(models, timeout_seconds):
+                    receipt = await self._sender.commit_all(transaction, timeout_seconds)
+                    receipts.append(receipt)
                 break
             except Rejected as rejected:
                 # Another call was sooner, perhaps an interrupted one. Reads now see its block, so
@@ -164,18 +166,6 @@ class Models:
         if parsed.problems:
             raise InvalidDocuments(parsed.problems)
         return parsed.models
-
-    async def _register(
-        self,
-        models: Sequence[Model],
-        receipts: MutableSequence[TransactionReceipt],
-        timeout_seconds: float | None,
-    ) -> None:
-        """Registers the models that are not on the ledger, and appends the receipts."""
-        for transaction in await self._plan(models, timeout_seconds):
-            signed = await self._sender.sign(transaction)
-            status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
-            receipts.append(receipt_of(status))
 
     async def _plan(
         self, models: Sequence[Model], timeout_seconds: float | None

@@ -92,7 +92,7 @@ class OperatedNode:
         Raises:
             LedgerError: TRANSFER_FAILED, naming the nodes that have called.
         """
-        deadline = Deadline(self._seconds(timeout_seconds))
+        deadline = Deadline(self._session.seconds(timeout_seconds))
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[str, Sequence[str]]:
             request = operator_service_pb2.TransferLeadershipRequest(call=True)
@@ -119,7 +119,7 @@ class OperatedNode:
         Raises:
             LedgerError: NOT_DRAINED, naming what the node still waits for.
         """
-        seconds = self._seconds(timeout_seconds)
+        seconds = self._session.seconds(timeout_seconds)
         deadline = Deadline(seconds)
         # With only the remaining time, the last call would fail as if the node were unreachable.
         while waits_for := await self._drain(undo=False, seconds=seconds):
@@ -129,7 +129,7 @@ class OperatedNode:
 
     async def take_writes(self, *, timeout_seconds: Seconds | None = None) -> None:
         """Ends draining, so that the node accepts writes again."""
-        await self._drain(undo=True, seconds=self._seconds(timeout_seconds))
+        await self._drain(undo=True, seconds=self._session.seconds(timeout_seconds))
 
     async def shut_out(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Stops all traffic with a member's nodes, until `hear_again` or their removal.
@@ -137,11 +137,15 @@ class OperatedNode:
         Raises:
             LedgerError: MEMBER_NOT_FOUND; BAD_REQUEST for the node's own member.
         """
-        return await self._shut_out(member, undo=False, seconds=self._seconds(timeout_seconds))
+        return await self._shut_out(
+            member, undo=False, seconds=self._session.seconds(timeout_seconds)
+        )
 
     async def hear_again(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Resumes traffic with a member's nodes after `shut_out`."""
-        return await self._shut_out(member, undo=True, seconds=self._seconds(timeout_seconds))
+        return await self._shut_out(
+            member, undo=True, seconds=self._session.seconds(timeout_seconds)
+        )
 
     async def _shut_out(self, member: str, *, undo: bool, seconds: float) -> ShutOut:
         async def attempt(node: RemoteNode, seconds: float) -> ShutOut:
@@ -158,9 +162,6 @@ class OperatedNode:
 
         return await self._run(attempt, seconds)
 
-    def _seconds(self, timeout_seconds: float | None) -> float:
-        return self._session.timeout_seconds if timeout_seconds is None else timeout_seconds
-
     async def _run(
         self,
         attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
@@ -168,6 +169,8 @@ class OperatedNode:
     ) -> Answer:
         nodes = self._session.nodes.only(self._name)
         try:
-            return await Attempts(nodes, Deadline(self._seconds(timeout_seconds))).run(attempt)
+            return await Attempts(nodes, Deadline(self._session.seconds(timeout_seconds))).run(
+                attempt
+            )
         finally:
             await nodes.close()

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, assert_never
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permission
@@ -95,11 +95,8 @@ async def sampled_twins(
     ids = [definition.twin_id] if definition.twin_id else await _first_ids(reads.summaries(request))
     twins = []
     for twin_id in ids:
-        try:
+        with suppress_codes(Code.TWIN_NOT_FOUND):
             twins.append(await reads.twin(twin_id, timeout_seconds))
-        except LedgerError as error:
-            if error.code is not Code.TWIN_NOT_FOUND:
-                raise
     return [each for each in twins if owner in ("", each.owner) and not each.retired]
 
 
@@ -133,16 +130,12 @@ async def rights_on(
     accesses: dict[str, Access] = {}
     missing = []
     for twin_id, path, permission in wanted:
-        try:
+        with suppress_codes(Code.TWIN_NOT_FOUND):  # a related twin that is hidden from the caller
             if twin_id not in accesses:
-                accesses[twin_id] = _access(await reads.policy(twin_id, timeout_seconds), now_us)
-        except LedgerError as error:
-            if error.code is not Code.TWIN_NOT_FOUND:
-                raise
-            continue  # a related twin that is hidden from the caller
-        allowed = accesses[twin_id].decide(caller, permission, path).allowed
-        if not allowed or any(accesses[twin_id].sign_offs(permission, path)):
-            missing.append(MissingRight(twin_id, path, permission, sign_off=allowed))
+                accesses[twin_id] = access_of(await reads.policy(twin_id, timeout_seconds), now_us)
+            allowed = accesses[twin_id].decide(caller, permission, path).allowed
+            if not allowed or any(accesses[twin_id].sign_offs(permission, path)):
+                missing.append(MissingRight(twin_id, path, permission, sign_off=allowed))
     return RuleRights(tuple(each.id for each in twins), tuple(missing))
 
 
@@ -154,7 +147,8 @@ def _targets(twin: Twin, relationship: str) -> list[str]:
     return targets if len(targets) == 1 else []
 
 
-def _access(policy: TwinPolicy, now_us: int) -> Access:
+def access_of(policy: TwinPolicy, now_us: int) -> Access:
+    """Returns what decides on access under a policy that was read, as a node would."""
     with_rules = reduce(Policy.with_rule, policy.rules, NO_POLICY)
     whole = reduce(Policy.with_sign_off, policy.sign_offs, with_rules)
     return Access(MemberName(policy.owner), whole, now_us)

@@ -17,7 +17,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import RuleRights, rights_on, sampled_twins
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import Sender
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -139,8 +139,7 @@ class RuleRegistry:
         if changes and dry_run:
             await self._sender.simulate(changes, timeout_seconds)
         elif changes:
-            signed = await self._sender.sign(changes)
-            receipt = receipt_of(await self._sender.submit(signed, timeout_seconds=timeout_seconds))
+            receipt = await self._sender.commit_all(changes, timeout_seconds)
         accepted, offered_to = accept or was_accepted, offer if tree.creates else None
         return AddedRule(version_name(name, version), checked, offered_to, added, accepted, receipt)
 

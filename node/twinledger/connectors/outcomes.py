@@ -10,7 +10,7 @@ from contextlib import aclosing, suppress
 from twinledger.client import Expired, Ledger, Rejected, TwinUpdate, operations
 from twinledger.client.connection.failures import RETRYABLE, NoEffect
 from twinledger.connectors.store import Pending
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
 _UNREADABLE = frozenset({Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.PRUNED})
 
@@ -38,13 +38,8 @@ async def settle(ledger: Ledger, pending: Pending) -> int:
             raise
     label = f"transaction {transaction.id.hex()}"
     for twin_id in dict.fromkeys(row.twin for row in pending.rows):
-        try:
-            is_there = await _is_in_history(ledger, twin_id, pending, height)
-        except LedgerError as error:
-            if error.code not in _UNREADABLE:
-                raise
-        else:
-            if is_there:
+        with suppress_codes(*_UNREADABLE):
+            if await _is_in_history(ledger, twin_id, pending, height):
                 return height
             raise Expired(label)
     raise LedgerError(Code.READING_UNCERTAIN, label)

@@ -12,7 +12,7 @@ import grpc.aio
 from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.reading.single_node import read_consortium, read_status
 from twinledger.client.records.chain import NodeRole, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.credentials.profile import Profile
@@ -20,7 +20,6 @@ from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.node_folder import own_endpoints
-from twinledger.v1 import operator_service_pb2
 
 _ANSWER_SECONDS: Final = 3.0
 """Long enough for a busy machine, but bounded because a node may hang."""
@@ -125,9 +124,8 @@ async def _ask_as_any(
     for tokens in callers:
         node = RemoteNode.at(endpoint, tokens)
         try:
-            request = operator_service_pb2.GetStatusRequest()
-            response = await node.operator.GetStatus(request, timeout=_ANSWER_SECONDS)
-            return NodeStatus.from_message(response), await read_consortium(node, _ANSWER_SECONDS)
+            status = await read_status(node, _ANSWER_SECONDS)
+            return status, await read_consortium(node, _ANSWER_SECONDS)
         except grpc.aio.AioRpcError as error:
             if (refusal := from_rpc(error, endpoint.address)).code is Code.TOKEN_EXPIRED:
                 raise refusal from error

@@ -10,7 +10,7 @@ from __future__ import annotations
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
 
-__all__ = ["Code", "LedgerError", "invariant", "summary_of"]
+__all__ = ["Code", "LedgerError", "invariant", "summary_of", "suppress_codes"]
 
 
 class LedgerError(Exception):
@@ -47,6 +47,19 @@ class LedgerError(Exception):
 
     def __str__(self) -> str:
         return f"{self.summary} Next: {self.next_step}"
+
+
+class suppress_codes:  # noqa: N801 - named like `contextlib.suppress`
+    """Leaves a `with` silently at a LedgerError with one of these codes; other errors pass."""
+
+    def __init__(self, *codes: Code) -> None:
+        self._codes = codes
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> bool:
+        return isinstance(error, LedgerError) and error.code in self._codes
 
 
 def summary_of(error: BaseException) -> str:

@@ -11,7 +11,7 @@ import pytest
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.catalogue import CATALOGUE, REJECTIONS
 from twinledger.ledger.catalogue.page import render
-from twinledger.ledger.errors import Code, LedgerError, invariant, summary_of
+from twinledger.ledger.errors import Code, LedgerError, invariant, summary_of, suppress_codes
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "errors.md"
 GRPC_STATUSES = {
@@ -104,3 +104,11 @@ def test_no_handler_copies_the_advice_of_an_error_into_another_text():
         if any(embeds(node, handler.name) for node in ast.walk(handler))
     ]
     assert copies == []
+
+
+def test_suppress_codes_lets_errors_with_other_codes_pass() -> None:
+    with suppress_codes(Code.PRUNED, Code.TWIN_NOT_FOUND):
+        raise LedgerError(Code.TWIN_NOT_FOUND)
+    for other in (LedgerError(Code.ACCESS_DENIED), KeyError("no code")):
+        with pytest.raises(type(other)), suppress_codes(Code.PRUNED):
+            raise other

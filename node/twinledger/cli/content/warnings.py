@@ -18,13 +18,12 @@ from twinledger.client import (
     Subject,
     TwinPolicy,
 )
+from twinledger.client.rule_rights import access_of
 from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.twins.access import Access
+from twinledger.ledger.names import IdentityName
 from twinledger.twins.content.rights import holders_of
-from twinledger.twins.policy import NO_POLICY
 
 _SEARCH_SECONDS: Final = 5.0
 """How long a warning about a policy may hold up a command."""
@@ -86,11 +85,8 @@ async def _admits(
         return any(
             each.allowed for each in explanation.decisions if each.permission is Permission.READ
         )
-    rules = NO_POLICY
-    for rule in policy.rules:
-        rules = rules.with_rule(rule)
     anybody = IdentityRecord(IdentityName(f"{reader.member}/*"), b"", reader.role or Role.OPERATOR)
-    access = Access(MemberName(policy.owner), rules, time.time_ns() // 1000)
+    access = access_of(policy, time.time_ns() // 1000)
     return access.decide(anybody, Permission.READ, path).allowed
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 from twinledger.cli.shell.arguments import value_of
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
 from twinledger.client.typed_times import parse_time
+from twinledger.ledger.errors import suppress_codes
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.describing import parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -99,13 +100,9 @@ def _fitted_assignment(
 def _fitted(type_of: Callable[[], ValueType | None], text: str) -> str:
     """Returns a value in the first form that its type allows, or else unchanged."""
     for form in _forms(text):
-        try:
+        with suppress_codes(Code.MODEL_VIOLATION):
             if value_type := type_of():
                 value_type.conform(value_of(form))
-        except LedgerError as error:
-            if error.code is not Code.MODEL_VIOLATION:
-                raise
-        else:
             return form
     return text
 

@@ -114,12 +114,13 @@ class Session:
     limits: Limits = DEFAULT_LIMITS
     streams: SharedStreams = field(default_factory=SharedStreams)
 
+    def seconds(self, timeout_seconds: float | None) -> float:
+        """Returns a call's own timeout, or else the default."""
+        return self.timeout_seconds if timeout_seconds is None else timeout_seconds
+
     def attempts(self, timeout_seconds: float | None) -> Attempts:
         """Returns the attempts for one request, limited by `timeout_seconds`."""
-        return Attempts(
-            self.nodes,
-            Deadline(self.timeout_seconds if timeout_seconds is None else timeout_seconds),
-        )
+        return Attempts(self.nodes, Deadline(self.seconds(timeout_seconds)))
 
     async def ask(
         self,

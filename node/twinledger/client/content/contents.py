@@ -140,7 +140,7 @@ class Contents:
                 CONTENT_LOST, CONTENT_MISMATCH; BAD_CONTENT if it does not fit the twin's model.
         """
         version = await self._version(twin_id, f"{section}/{path}", 0, timeout_seconds)
-        opened = await self._open(*version, timeout_seconds)
+        opened = await self._opener.open_one(*version, timeout_seconds)
         if opened.mismatch:
             raise LedgerError(Code.BAD_CONTENT, f"{opened.reference}: {opened.mismatch}")
         return opened.value
@@ -218,7 +218,7 @@ class Contents:
         `number` it saves the version that gave the twin that version. Raises as `get` does.
         """
         version = await self._version(twin_id, f"{FILE}/{name}", number, timeout_seconds)
-        opened = await self._open(*version, timeout_seconds)
+        opened = await self._opener.open_one(*version, timeout_seconds)
         await self._download(*version, timeout_seconds).save(opened, Path(destination), progress)
         return opened
 
@@ -463,14 +463,6 @@ class Contents:
                 if reference.path == path:
                     return reference, holders
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"number {number} of {label}")
-
-    async def _open(
-        self, reference: Reference, holders: frozenset[str], seconds: float | None
-    ) -> OpenedContent:
-        opened = (await self._opener.open({reference: holders}, seconds))[reference]
-        if opened.error is not None:
-            raise opened.error
-        return opened
 
     def _download(
         self, reference: Reference, holders: frozenset[str], seconds: float | None

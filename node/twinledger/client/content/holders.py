@@ -120,8 +120,7 @@ class Patience:
     """Limits how long a transfer may stand still. Its whole length is not limited."""
 
     def __init__(self, session: Session, timeout_seconds: float | None) -> None:
-        default = session.timeout_seconds
-        self.seconds: float = default if timeout_seconds is None else timeout_seconds
+        self.seconds: float = session.seconds(timeout_seconds)
         self._pauses = Pauses(session.nodes)
         self._deadline = Deadline(self.seconds)
 

@@ -146,6 +146,15 @@ class Opener:
                 break
         return search.results()
 
+    async def open_one(
+        self, reference: Reference, holders: frozenset[str], seconds: float | None
+    ) -> OpenedContent:
+        """Opens one version as `open` does, or raises the reason why it cannot be read."""
+        opened = (await self.open({reference: holders}, seconds))[reference]
+        if opened.error is not None:
+            raise opened.error
+        return opened
+
     async def _round(self, search: "_Search", patience: Patience, node_seconds: float) -> None:
         """Asks the own member's nodes, and then other holders for what is still missing."""
         search.failures = {each: [] for each in search.pending}
@@ -214,11 +223,7 @@ async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> P
         path = proof.proven.claim.facts["key"].partition("/")[2]
         raise LedgerError(Code.CONTENT_NOT_FOUND, path)
     reference = content.reference
-    opened = (await opener.open({reference: frozenset(content.present_holders)}, seconds))[
-        reference
-    ]
-    if opened.error is not None:
-        raise opened.error
+    opened = await opener.open_one(reference, frozenset(content.present_holders), seconds)
     value = [] if reference.is_file else [canonical.encode(opened.value)]
     try:
         return with_opening(proof, [opened.header, *value])

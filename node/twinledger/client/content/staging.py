@@ -50,7 +50,7 @@ from twinledger.ledger.content.reference import (
     Staged,
     content_path,
 )
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
@@ -308,15 +308,12 @@ class Stager:
 
     async def _twin(self, twin_id: str, seconds: float | None) -> Twin | None:
         """Returns the newest twin, or None. A device may write what it may not read."""
-        try:
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
             if twin := await own_twin(self._holders, twin_id, seconds):
                 return twin
             await self._session.linearize(seconds)
             return await self._reads.twin(twin_id, seconds)
-        except LedgerError as error:
-            if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-                raise
-            return None
+        return None
 
 
 def _plan(

@@ -46,7 +46,7 @@ async def agreed(
     Raises:
         LedgerError: NOT_AGREED.
     """
-    seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
+    seconds = session.seconds(timeout_seconds)
     deadline, required = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
     min_height = session.seen.height
     while True:

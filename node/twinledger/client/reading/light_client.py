@@ -265,10 +265,6 @@ class LightClient:
 
         return attempt
 
-    async def close(self) -> None:
-        """Saves the head if it is not saved yet."""
-        await self._save()
-
     @property
     def _required_trust(self) -> TrustState:
         if self.trust is None:
@@ -386,9 +382,10 @@ class LightClient:
             self._unsaved = head.bundle
         self.trust = head.trust
         if time.monotonic() - self._saved_at >= _SAVE_SECONDS:
-            await self._save()
+            await self.save()
 
-    async def _save(self) -> None:
+    async def save(self) -> None:
+        """Saves the head if it is not saved yet."""
         if self._file is None or not self._unsaved or self.trust is None:
             return
         raw = self._unsaved

@@ -17,7 +17,7 @@ from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE, microseconds
 from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, ModelNeededError, Update
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
@@ -28,12 +28,9 @@ Moment: TypeAlias = int | datetime | Timestamp
 
 async def if_created(read: Awaitable[Twin]) -> Twin | None:
     """Returns the twin that a read of the past gives; None if it did not exist yet."""
-    try:
+    with suppress_codes(Code.TWIN_NOT_YET_CREATED):
         return await read
-    except LedgerError as error:
-        if error.code is not Code.TWIN_NOT_YET_CREATED:
-            raise
-        return None
+    return None
 
 
 @dataclass(frozen=True, slots=True)

@@ -158,14 +158,6 @@ class PlainReads:
         ):
             yield update
 
-    async def transaction(
-        self, transaction_id: bytes, timeout_seconds: float | None
-    ) -> TransactionStatus:
-        """Returns the status of a transaction."""
-        return await get_transaction(
-            self._session, transaction_id, timeout_seconds, self.prove_receipt
-        )
-
     async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None
     ) -> TransactionStatus:

@@ -6,7 +6,7 @@ from typing import Final
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_access import check_denial
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.twins.models import ModelRecord, model_key
 from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
@@ -19,11 +19,8 @@ async def models(
     light: LightClient, model_ids: Sequence[str], timeout_seconds: float | None
 ) -> dict[str, ModelRecord]:
     """Returns those of some models that are registered; see `Models.get` for the others."""
-    try:
+    with suppress_codes(Code.ACCESS_DENIED):
         return (await proven(light, model_ids, timeout_seconds))[0]
-    except LedgerError as error:
-        if error.code is not Code.ACCESS_DENIED:
-            raise
     # The proof of an absence may disclose a key that is hidden from this caller.
     await check_denial(light, timeout_seconds)
     hint = await PlainReads(light.session).models(model_ids, timeout_seconds)

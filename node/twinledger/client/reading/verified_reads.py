@@ -27,7 +27,7 @@ from twinledger.client.reading import (
 )
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light_client import LightClient
-from twinledger.client.reading.plain_reads import PlainReads, get_transaction
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.proven_records import block_of, check_receipt, summaries_of, twin_of
 from twinledger.client.reading.rule_pages import RulePage, rule_page
 from twinledger.client.reading.single_node import (
@@ -52,7 +52,7 @@ from twinledger.consortium.governance.proposals import (
 )
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.receipt import EventKind
@@ -88,12 +88,9 @@ class VerifiedReads:
             LedgerError: TWIN_NOT_FOUND, which is proven only to callers that may read everything.
         """
         for _ in range(2):
-            try:
+            with suppress_codes(Code.TWIN_NOT_FOUND):
                 answer = await self._light.ask(proofs.readable_twin(twin_id), timeout_seconds)
                 return twin_of(answer.claim, answer.height)
-            except LedgerError as error:
-                if error.code is not Code.TWIN_NOT_FOUND:
-                    raise
             # Raises the same error with a proof, unless the twin was created just now.
             await verified_access.twin_version(self._light, twin_id, timeout_seconds)
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{twin_id} exists, and its content is refused")
@@ -222,14 +219,6 @@ class VerifiedReads:
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields proven updates as they are certified; completeness is not proven."""
         return verified_streams.watch(self._light, twin_ids, prefix, after)
-
-    async def transaction(
-        self, transaction_id: bytes, timeout_seconds: float | None
-    ) -> TransactionStatus:
-        """Returns a transaction's status; a receipt is proven, but its absence is not."""
-        return await get_transaction(
-            self._session, transaction_id, timeout_seconds, self.prove_receipt
-        )
 
     async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None

@@ -14,7 +14,7 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
 READ_AHEAD: Final = 32
@@ -39,10 +39,7 @@ async def whole_twins(reads: Reads, request: ListTwinsRequest) -> AsyncGenerator
 
 async def _if_listed(reads: Reads, twin_id: str, request: ListTwinsRequest) -> Twin | None:
     """Returns a twin, or None if it was hidden or stopped matching since its page was read."""
-    try:
-        twin = await reads.twin(twin_id, None)
-    except LedgerError as error:
-        if error.code is not Code.TWIN_NOT_FOUND:
-            raise
-        return None
-    return twin if matches(twin, request) else None
+    with suppress_codes(Code.TWIN_NOT_FOUND):
+        if matches(twin := await reads.twin(twin_id, None), request):
+            return twin
+    return None

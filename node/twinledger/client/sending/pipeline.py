@@ -67,9 +67,7 @@ class Pipeline:
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
         self._wait = wait
         self._wait_for = wait.to_message()
-        self._timeout_seconds = (
-            session.timeout_seconds if timeout_seconds is None else timeout_seconds
-        )
+        self._timeout_seconds = session.seconds(timeout_seconds)
         self._ended = False
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")

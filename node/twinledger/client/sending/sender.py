@@ -115,7 +115,7 @@ class Sender:
         """
         check_size(len(transaction.raw))
         session, streamed = self._session, None
-        seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
+        seconds = session.seconds(timeout_seconds)
         session.streams.calls += 1
         transaction.deliveries.start_trying()
         try:

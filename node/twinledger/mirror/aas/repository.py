@@ -6,7 +6,7 @@ from functools import cache, partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.aas import elements
 from twinledger.mirror.aas.elements import Element
 from twinledger.mirror.aas.forms import CONTAINERS, Content, Form, Located
@@ -89,12 +89,9 @@ def _of_assets(view: View, shells: Shells, assets: Sequence[Json]) -> list[Liste
     own = {"globalAssetId": shells.ids.of("asset", twin_id), TWIN_ID: twin_id}
     if any(own.get(each["name"]) != each["value"] for each in assets):
         return []
-    try:
+    with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
         return [_twin(view, twin_id)]
-    except LedgerError as error:
-        if error.code not in (Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
-            raise
-        return []
+    return []
 
 
 def submodel_references(view: View, shell_id: str, window: Window) -> Json:

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Response
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.api.answering import ProofOptions, describe, json_answer, json_text
 from twinledger.mirror.api.asking import Asker, At
 from twinledger.mirror.api.exporting import ListOptions
@@ -66,12 +66,9 @@ async def get_status(asker: Asker) -> Response:
     """Returns how far the mirror is, who you are, counts and alarms."""
     follower = asker.mirror.follower
     progress = follower.progress
-    try:
+    summary = None
+    with suppress_codes(Code.MIRROR_NOT_READY):
         summary = await asker.ask(overview.overview, progress)
-    except LedgerError as error:
-        if error.code is not Code.MIRROR_NOT_READY:
-            raise
-        summary = None
     status = MirrorStatus(
         follower.chain_id,
         asker.identity,

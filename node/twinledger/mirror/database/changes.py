@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database.history_rows import Update
@@ -194,9 +194,6 @@ class ChangeRows:
 
 def _conformed(model: CompiledModel, change: Change, value: CanonicalValue) -> CanonicalValue:
     """Returns a value as the changed property of this model stores it."""
-    try:
+    with suppress_codes(Code.MODEL_VIOLATION):  # the model is of blocks that a recovery cut off
         return model.property_type(change.section, change.path).conform(value)
-    except LedgerError as error:  # the model is of blocks that a recovery cut off
-        if error.code is not Code.MODEL_VIOLATION:
-            raise
-        return value
+    return value

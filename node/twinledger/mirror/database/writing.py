@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import bulk, schema, state_tables, subtrees
@@ -72,12 +72,8 @@ class Writer:
 
     def position(self) -> Position:
         """Returns how far the database has come."""
-        try:
-            with self._transaction() as connection:
-                return read_position(connection)
-        except LedgerError as error:
-            if error.code is not Code.DATABASE_DAMAGED:
-                raise
+        with suppress_codes(Code.DATABASE_DAMAGED), self._transaction() as connection:
+            return read_position(connection)
         with self._transaction() as connection:  # a new connection notices an emptied database
             return read_position(connection)
 

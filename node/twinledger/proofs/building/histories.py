@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, effect_id, receipt_leaf
@@ -184,12 +184,9 @@ class _Items:
         return self._block
 
     def _bodies(self, height: int) -> list[bytes] | None:
-        try:
+        with suppress_codes(Code.PRUNED):
             return list(self._chain.transactions(height))
-        except LedgerError as error:
-            if error.code is not Code.PRUNED:
-                raise
-            return None
+        return None
 
 
 @dataclass

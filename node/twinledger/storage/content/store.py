@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.files import durable
 from twinledger.ledger.content.header import open_header
 from twinledger.ledger.content.reference import Reference, Staged
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.storage.content.files import (
     ItemFiles,
     Label,
@@ -143,12 +143,9 @@ class ContentStore:
             return self._destroy(files)
 
     def _open_intact(self, reference: Reference) -> Item | None:
-        try:
+        with suppress_codes(Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED):
             return self.open(reference)
-        except LedgerError as error:
-            if error.code not in (Code.CONTENT_NOT_FOUND, Code.CONTENT_DAMAGED):
-                raise
-            return None
+        return None
 
     def _create(
         self, files: ItemFiles, label: Label, raw_header: bytes, staged: Staged | None
