@@ -8,10 +8,11 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import completed, next_command
-from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
+    print_answer,
     print_fields,
     print_json,
     print_json_line,
@@ -45,7 +46,7 @@ def connect() -> None:
     """Connects a plant's machines to the ledger, with the protocols that they already speak."""
 
 
-@connect.command(cls=ExampledCommand, example="twinledger connect mqtt --config plant.toml")
+@connect.command(example="twinledger connect mqtt --config plant.toml")
 @_config_option
 @click.option(
     "--check", is_flag=True, help="Only try the settings, the broker and the ledger, and exit."
@@ -108,7 +109,7 @@ async def _check(settings: Settings, identity: Identity) -> bool:
     return is_sound
 
 
-@connect.command(cls=ExampledCommand, example="twinledger connect status --config plant.toml")
+@connect.command(example="twinledger connect status --config plant.toml")
 @_config_option
 def status(config: Path) -> None:
     """Shows a connector's counts, problems and rejected readings, whether or not it runs."""
@@ -134,7 +135,7 @@ def status(config: Path) -> None:
         click.echo(f"\nWhen the cause is removed, send them again with `{command}`.")
 
 
-@connect.command(cls=ExampledCommand, example="twinledger connect retry --config plant.toml")
+@connect.command(example="twinledger connect retry --config plant.toml")
 @_config_option
 @click.option(
     "--uncertain", is_flag=True, help="Also those that may be on the ledger, and so may double."
@@ -142,7 +143,4 @@ def status(config: Path) -> None:
 def retry(config: Path, uncertain: bool) -> None:
     """Has a connector send its rejected readings again, now or when it next runs."""
     count = request_retry(load(config).outbox.file, uncertain=uncertain)
-    if wants_json():
-        print_json({"count": count})
-        return
-    click.echo(f"The connector will send {plural(count, 'reading')} again.")
+    print_answer({"count": count}, f"The connector will send {plural(count, 'reading')} again.")

@@ -11,7 +11,7 @@ from typing import Any, BinaryIO, Final
 import click
 
 from twinledger.cli import verify_page
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
@@ -58,8 +58,7 @@ _FAILED: Final = "The check failed: a file may be damaged, altered, or not a pro
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger verify pump-7.proof --chain-id 64HEX
 twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html

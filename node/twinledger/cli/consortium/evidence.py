@@ -8,7 +8,14 @@ import click
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_fields,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
 from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
@@ -93,11 +100,8 @@ def submit(witness: str | None, file: Path | None, connection: Connection) -> No
         return await ledger.submit(submit_evidence(content))
 
     receipt = connection.run(work)
-    if wants_json():
-        print_json(receipt)
-    else:
-        named = receipt.events[0].subject
-        click.echo(f"Disqualified the witness key of {named} in block {receipt.height}.")
+    named = receipt.events[0].subject
+    print_answer(receipt, f"Disqualified the witness key of {named} in block {receipt.height}.")
 
 
 def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:

@@ -4,14 +4,14 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
 from twinledger.client import Identity
 
 
-@click.command(cls=ExampledCommand, example="twinledger keygen utility/gateway-1 --out gateway.key")
+@exampled_command(example="twinledger keygen utility/gateway-1 --out gateway.key")
 @click.argument("identity", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, help="Where to write it. [default: MEMBER.NAME.key]")
 @sealed_option

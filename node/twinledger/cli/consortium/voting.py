@@ -15,7 +15,7 @@ from twinledger.cli.consortium.rendering import (
 )
 from twinledger.cli.content.warnings import removal_warnings
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_warnings, wants_json
 from twinledger.client import Ledger, TransactionReceipt, operations
@@ -29,7 +29,7 @@ from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.removals import answering_nodes, check_removal
 
 
-@click.command(cls=ExampledCommand, example="twinledger consortium proposals --devnet D")
+@exampled_command(example="twinledger consortium proposals --devnet D")
 @connection_options
 def proposals(connection: Connection) -> None:
     """Lists proposals, the newest first, decided ones too."""
@@ -51,10 +51,7 @@ def proposals(connection: Connection) -> None:
         print_proposals(all_proposals, ground, now_us)
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger consortium vote 1 --approve --devnet D --as maker/admin",
-)
+@exampled_command(example="twinledger consortium vote 1 --approve --devnet D --as maker/admin")
 @click.argument("number", type=click.IntRange(1))
 @click.option("--approve/--reject", default=None, help="The vote; one of the two is required.")
 @connection_options
@@ -89,7 +86,7 @@ def vote(number: int, approve: bool | None, connection: Connection) -> None:
     print_outcome(connection.run_up_to_date(work))
 
 
-@click.command(cls=ExampledCommand, example="twinledger consortium withdraw 1 --devnet D")
+@exampled_command(example="twinledger consortium withdraw 1 --devnet D")
 @click.argument("number", type=click.IntRange(1))
 @connection_options
 def withdraw(number: int, connection: Connection) -> None:
@@ -97,9 +94,8 @@ def withdraw(number: int, connection: Connection) -> None:
     print_outcome(connection.submit(operations.withdraw(number)))
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger consortium update-node utility-1 --peer-address 10.0.0.9:7201 --devnet D",
+@exampled_command(
+    example="twinledger consortium update-node utility-1 --peer-address 10.0.0.9:7201 --devnet D"
 )
 @click.argument("node_id")
 @click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
@@ -116,10 +112,7 @@ def update_node(
     print_answer(receipt, f"Changed the record of {node_id} in block {receipt.height}.")
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger consortium replace-node utility-1 join.json --devnet D",
-)
+@exampled_command(example="twinledger consortium replace-node utility-1 join.json --devnet D")
 @click.argument("node_id")
 @click.argument("join_file", type=FILE)
 @connection_options
@@ -151,10 +144,7 @@ def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
     print_answer(receipt, f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger consortium bring-node join.json --profile recovered.toml",
-)
+@exampled_command(example="twinledger consortium bring-node join.json --profile recovered.toml")
 @click.argument("join_file", type=FILE)
 @connection_options
 def bring_node(join_file: Path, connection: Connection) -> None:

@@ -22,7 +22,7 @@ from twinledger.cli.shell.connection import (
     connection_options,
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import expected_version_option, twin_argument
 from twinledger.cli.shell.output import (
     print_answer,
@@ -39,8 +39,7 @@ from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.json_form import record_to_json
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin attach pump-7 manual.pdf --for member:maintenance --devnet D
 twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
@@ -114,7 +113,7 @@ def _public_name(source: Path, name: str | None) -> str:
         raise click.UsageError(f"{message}. {error.next_step}") from error
 
 
-@click.command(cls=ExampledCommand, example="twinledger twin files pump-7 --devnet D")
+@exampled_command(example="twinledger twin files pump-7 --devnet D")
 @twin_argument
 @connection_options
 def files(twin_id: str, connection: Connection) -> None:
@@ -147,8 +146,7 @@ def files(twin_id: str, connection: Connection) -> None:
     print_warnings(problem_warnings(opened for _, opened in pairs))
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin fetch pump-7 manual.pdf --devnet D
 twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D

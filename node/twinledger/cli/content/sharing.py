@@ -19,7 +19,7 @@ from twinledger.cli.shell.connection import (
     connection_options,
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import twin_argument
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
@@ -50,9 +50,7 @@ def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
     return with_options
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger twin share pump-7 price member:regulator --devnet D"
-)
+@exampled_command(example="twinledger twin share pump-7 price member:regulator --devnet D")
 @twin_argument
 @_NAME
 @_READERS
@@ -81,9 +79,7 @@ def share(
     connection.run(work)
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger twin unshare pump-7 price member:regulator --devnet D"
-)
+@exampled_command(example="twinledger twin unshare pump-7 price member:regulator --devnet D")
 @twin_argument
 @_NAME
 @_READERS
@@ -107,8 +103,7 @@ def unshare(
     print_result(result, [_NOT_TAKEN_BACK], notes=notes)
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin erase patient-3 vitals --devnet D
 twinledger twin erase patient-3 --all --yes --devnet D

@@ -13,15 +13,14 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_json, print_json_line, print_table, wants_json
 from twinledger.demos import STORIES
 from twinledger.ledger.catalogue.steps import Step
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger demo
 twinledger demo water --dir water-demo

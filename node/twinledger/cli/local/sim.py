@@ -6,14 +6,13 @@ from collections.abc import Callable, Iterator
 
 import click
 
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json_line, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.simulation import InvariantBroken, Result, run
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger sim --seed 7
 twinledger sim --seed 1 --minutes 5 --json

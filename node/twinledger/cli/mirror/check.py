@@ -9,7 +9,7 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_table, spinner, wants_json
 from twinledger.client import proofs
 from twinledger.consortium.witnesses import member_of
@@ -35,9 +35,7 @@ class _Checked:
     certified_by: tuple[str, ...]
 
 
-@click.command(
-    "check", cls=ExampledCommand, example="twinledger mirror check --profile auditor.toml"
-)
+@exampled_command("check", example="twinledger mirror check --profile auditor.toml")
 @mirror_options
 @click.option(
     "--repair",

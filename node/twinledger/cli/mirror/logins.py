@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option
-from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.mirror.web import logins
@@ -43,7 +43,6 @@ def _file_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 @login.command(
-    cls=ExampledCommand,
     example="""
 twinledger mirror login add ana utility/ana
 twinledger mirror login add grafana utility/dashboard --generate
@@ -67,7 +66,7 @@ def add(name: str, identity: str, generate: bool, replace: bool, path: Path) -> 
     _print(fields | {"password": password} if generate else fields)
 
 
-@login.command("list", cls=ExampledCommand, example="twinledger mirror login list")
+@login.command("list", example="twinledger mirror login list")
 @_file_options
 def list_logins(path: Path) -> None:
     """Lists the logins, and the identity that each stands for."""
@@ -80,7 +79,7 @@ def list_logins(path: Path) -> None:
         click.echo(f"There are no logins in {path}.")
 
 
-@login.command(cls=ExampledCommand, example="twinledger mirror login remove ana")
+@login.command(example="twinledger mirror login remove ana")
 @click.argument("name")
 @_file_options
 def remove(name: str, path: Path) -> None:

@@ -8,7 +8,7 @@ import click
 from twinledger.cli.mirror.asking import mirror_answers
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.output import (
     print_answer,
@@ -37,9 +37,7 @@ def prediction() -> None:
     """
 
 
-@prediction.command(
-    "list", cls=ExampledCommand, example="twinledger prediction list tank-1 --devnet D"
-)
+@prediction.command("list", example="twinledger prediction list tank-1 --devnet D")
 @twin_argument
 @mirror_options
 def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
@@ -51,9 +49,7 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     )
 
 
-@prediction.command(
-    cls=ExampledCommand, example="twinledger prediction score tank-1.level --devnet D"
-)
+@prediction.command(example="twinledger prediction score tank-1.level --devnet D")
 @click.argument("predictor")
 @click.option(
     "--limit",

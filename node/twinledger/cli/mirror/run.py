@@ -7,15 +7,13 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options, source_of
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
 from twinledger.node.logs import configure_logs
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger mirror run --profile auditor.toml", json=False
-)
+@exampled_command(example="twinledger mirror run --profile auditor.toml", json=False)
 @mirror_options
 @click.option(
     "--listen",

@@ -4,11 +4,9 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-import click
-
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -41,7 +39,7 @@ class Status:
     warnings: list[str] = field(default_factory=list)
 
 
-@click.command(cls=ExampledCommand, example="twinledger mirror status --profile auditor.toml")
+@exampled_command(example="twinledger mirror status --profile auditor.toml")
 @mirror_options
 def status(connection: Connection, files: Files) -> None:
     """Shows a mirror's address, how far it has come, and what holds it up.

@@ -6,7 +6,7 @@ from functools import partial
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger
 from twinledger.client.connection.read_tokens import bearer_token
@@ -16,9 +16,8 @@ from twinledger.ledger.heads.cosignature import verifier_key
 from twinledger.ledger.read_token import LIFETIME_US, TILES_METHOD
 
 
-@click.command(
+@exampled_command(
     "tiles-token",
-    cls=ExampledCommand,
     example="""
 twinledger mirror tiles-token utility-1 --profile auditor.toml
 """,

@@ -9,7 +9,7 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner, wants_json
@@ -32,7 +32,7 @@ _SCRATCH = click.option(
 )
 
 
-@click.command(cls=ExampledCommand, example="twinledger node audit node/data")
+@exampled_command(example="twinledger node audit node/data")
 @click.argument("data_dir", type=DIRECTORY)
 @click.option(
     "--config",
@@ -64,7 +64,7 @@ def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path
     ctx.exit(0 if report.sound else EX_DATAERR)
 
 
-@click.command(cls=ExampledCommand, example="twinledger node drill node/data")
+@exampled_command(example="twinledger node drill node/data")
 @click.argument("data_dir", type=DIRECTORY)
 @_SCRATCH
 @click.pass_context

@@ -6,10 +6,16 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import caller_options, find_caller, find_target
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_json,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
 
@@ -19,8 +25,7 @@ _NOT_CERTIFIED = (
 )
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger node backup node/data backup
 twinledger node backup --node utility-1 --profile admin.toml backup
@@ -65,10 +70,7 @@ def backup(
         click.echo(f"{out} holds the chain up to height {height}.")
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger node restore backup --id utility-2 --dir node-2/data",
-)
+@exampled_command(example="twinledger node restore backup --id utility-2 --dir node-2/data")
 @click.argument("source", metavar="BACKUP", type=DIRECTORY)
 @click.option("--id", "node_id", required=True, help="A new id: not one that was ever used.")
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The data folder to make.")
@@ -82,8 +84,6 @@ def restore(source: Path, node_id: str, folder: Path) -> None:
 
     with storage_errors():
         height = restore_backup(source, folder, NodeId(node_id))
-    if wants_json():
-        print_json({"data_dir": folder, "node_id": node_id, "height": height})
-    else:
-        audit = next_command(Step.AUDIT, data_folder=folder)
-        click.echo(f"Made {folder} up to height {height}. Next: {audit}")
+    audit = next_command(Step.AUDIT, data_folder=folder)
+    made = {"data_dir": folder, "node_id": node_id, "height": height}
+    print_answer(made, f"Made {folder} up to height {height}. Next: {audit}")

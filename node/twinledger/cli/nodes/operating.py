@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 import click
 
 from twinledger.cli.shell.connection import caller_options, find_caller, find_target
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import FILE, SECONDS, Command
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
@@ -83,9 +83,8 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
     return with_operated
 
 
-@click.command(
+@exampled_command(
     "transfer-leadership",
-    cls=ExampledCommand,
     example="""
 twinledger node transfer-leadership --node utility-1 --devnet D
 twinledger node transfer-leadership --node 10.0.0.1:7101 --to sensors-1 --profile operator.toml
@@ -113,8 +112,7 @@ def transfer_leadership(to: str | None, call: bool, operated: Operated) -> None:
     )
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger node drain --node utility-1 --devnet D
 twinledger node drain --node utility-1 --undo --profile operator.toml
@@ -137,9 +135,8 @@ def drain(undo: bool, operated: Operated) -> None:
         click.echo(f"{operated.name} takes no writes and has finished its work: safe to stop.")
 
 
-@click.command(
+@exampled_command(
     "shut-out",
-    cls=ExampledCommand,
     example="""
 twinledger node shut-out regulator --node utility-1 --devnet D
 twinledger node shut-out regulator --config node/node.toml

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, valid_days_option
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -17,9 +17,8 @@ if TYPE_CHECKING:
     from twinledger.maintenance.key_rotation import SigningRotation
 
 
-@click.command(
+@exampled_command(
     "rotate-key",
-    cls=ExampledCommand,
     example="""
 twinledger node rotate-key --config node/node.toml --profile admin.toml
 twinledger node rotate-key --config node/node.toml --profile admin.toml --renew

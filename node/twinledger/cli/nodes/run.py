@@ -5,17 +5,14 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.ledger.catalogue.steps import Step
 
 
-@click.command(
-    cls=ExampledCommand,
-    example="twinledger node init --id utility-1 --genesis genesis.json --dir node",
-)
+@exampled_command(example="twinledger node init --id utility-1 --genesis genesis.json --dir node")
 @click.option("--id", "node_id", required=True, help="The node's id in the genesis file.")
 @click.option(
     "--genesis", type=FILE, required=True, help="The genesis file, which founded the ledger."
@@ -55,9 +52,7 @@ def init(
         click.echo(f"Next: {start}")
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger node run --config node/node.toml", json=False
-)
+@exampled_command(example="twinledger node run --config node/node.toml", json=False)
 @click.option("--config", type=FILE, required=True, help="The node's settings file, node.toml.")
 @click.option(
     "--peers",

@@ -10,7 +10,7 @@ import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.connection import caller_options, find_caller, find_target
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import NodeStatus
@@ -21,8 +21,7 @@ from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.node_status import ask_status
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger node status --config node/node.toml --key keys/admin.key
 twinledger node status --node utility-1 --profile profile.toml --json

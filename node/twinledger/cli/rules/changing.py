@@ -15,7 +15,7 @@ from twinledger.cli.rules.reading import print_text_and_needs, scope_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json
 from twinledger.client import (
     AddedRule,
@@ -37,8 +37,7 @@ _GRANTS_MAX: Final = 8
 """How many missing rights are spelled out."""
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger rule add service.rule --offer-to utility --devnet D --as maker/admin
 twinledger rule add service.rule --accept --devnet D
@@ -123,7 +122,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
     return f"It binds {definition.twin_id} once an admin of {owner} accepts this version: {command}"
 
 
-@click.command(cls=ExampledCommand, example="twinledger rule accept maker/service@1 --devnet D")
+@exampled_command(example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
 @dry_run_option
 @connection_options
@@ -217,8 +216,7 @@ def _missing_text(version: str, right: MissingRight) -> str:
     return f"{lacks}. To grant it to that member's operators and rules: {grant}"
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger rule disable maker/service --devnet D
 twinledger rule disable maker/service --everywhere --devnet D --as maker/admin

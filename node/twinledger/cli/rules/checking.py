@@ -10,7 +10,7 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.client import InvalidDocuments
@@ -42,8 +42,7 @@ def _unless_offline(with_ledger: Callable[..., None]) -> Callable[..., None]:
     return either
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger rule check service.rule --devnet D
 twinledger rule check service.rule --models machine.json

@@ -6,7 +6,7 @@ from itertools import groupby
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import Ledger, RuleRecord
 from twinledger.client.rule_rights import needs_of
@@ -15,7 +15,7 @@ from twinledger.twins.rules.printing import offer_text
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 
-@click.command("list", cls=ExampledCommand, example="twinledger rule list --devnet D")
+@exampled_command("list", example="twinledger rule list --devnet D")
 @connection_options
 def list_rules(connection: Connection) -> None:
     """Lists each rule's newest version, and the older ones that members have accepted."""
@@ -29,8 +29,7 @@ def list_rules(connection: Connection) -> None:
         click.echo("There are no rules.")
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger rule show maker/service --devnet D
 twinledger rule show maker/service@1 --devnet D

@@ -12,7 +12,7 @@ from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client.rules import read_rule_file
@@ -43,9 +43,8 @@ def _day_or_time(ctx: click.Context, parameter: click.Parameter, text: str | Non
     return arguments.time_of(ctx, parameter, f"{text}T00:00Z" if is_day else text)
 
 
-@click.command(
+@exampled_command(
     "try",
-    cls=ExampledCommand,
     example="""
 twinledger rule try service.rule --since 2013-12-01 --devnet D
 twinledger rule try maker/service@1 --since now-30d --devnet D

@@ -1,5 +1,6 @@
 """What every command has: `--json`, and a help that ends with an example, printed verbatim."""
 
+from collections.abc import Callable
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -35,6 +36,11 @@ class ExampledCommand(click.Command):
         with formatter.section("Example"):
             for line in self.example.strip("\n").splitlines():
                 formatter.write(f"  {line}".rstrip() + "\n")
+
+
+def exampled_command(name: str | None = None, **settings: Any) -> Callable[..., ExampledCommand]:
+    """Returns the decorator for a command that its group adds later, or imports on demand."""
+    return click.command(name, cls=ExampledCommand, **settings)
 
 
 class ExampledGroup(ExampledCommand, click.Group):

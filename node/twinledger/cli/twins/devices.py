@@ -16,7 +16,7 @@ from twinledger.cli.shell.connection import (
     connection_options,
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option, twin_argument
 from twinledger.cli.shell.output import (
     print_json,
@@ -42,9 +42,8 @@ from twinledger.client import (
 _NAME = click.argument("name")
 
 
-@click.command(
+@exampled_command(
     "command",
-    cls=ExampledCommand,
     example="""
 twinledger twin command pump-7 reboot --wait --devnet D
 twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gateway-1 --devnet D
@@ -126,9 +125,8 @@ def _answer_text(answer: Command | CommandOutcome, full: bool) -> str:
     return "done" if answer.result is None else f"done, {value_text(answer.result, full=full)}"
 
 
-@click.command(
+@exampled_command(
     "commands",
-    cls=ExampledCommand,
     example="""
 twinledger twin commands pump-7 --devnet D
 twinledger twin commands pump-7 --follow --json --profile device.toml
@@ -165,8 +163,7 @@ def _request_text(request: Command, full: bool) -> str:
     return f"request {request.number}  {request.name}{value}  from {request.sender}  {due}"
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin answer pump-7 reboot 12 --profile device.toml
 twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.toml

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
@@ -17,8 +17,7 @@ from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.state_kinds import TABLE
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin prove pump-7 --out pump-7.proof --devnet D
 twinledger twin prove pump-7 --property flow --out flow.proof --devnet D

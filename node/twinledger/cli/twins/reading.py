@@ -9,7 +9,7 @@ from twinledger.cli.content.rendering import private_value_text, problem_warning
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import moment_of
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option, twin_argument
 from twinledger.cli.shell.output import (
     print_fields,
@@ -51,8 +51,7 @@ _DEVICE_TIME = click.option(
 )
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin get pump-7 --devnet D
 twinledger twin get pump-7 --at now-2h --devnet D
@@ -83,8 +82,7 @@ def get(
         _note_partial(twin)
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin diff pump-7 now-2h --devnet D
 twinledger twin diff pump-7 100 108 --devnet D
@@ -210,9 +208,7 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
     print_table(columns[:width], [row[:width] for row in rows])
 
 
-@click.command(
-    "list", cls=ExampledCommand, example="twinledger twin list --prefix pump- --devnet D"
-)
+@exampled_command("list", example="twinledger twin list --prefix pump- --devnet D")
 @click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option("--owner", default="", help="Only twins of this member.")
 @click.option("--model", default="", help="Only twins of this model, by its whole id (dtmi:...).")
@@ -237,7 +233,7 @@ def list_twins(prefix: str, owner: str, model: str, active: bool, connection: Co
     )
 
 
-@click.command(cls=ExampledCommand, example="twinledger twin history pump-7 --devnet D")
+@exampled_command(example="twinledger twin history pump-7 --devnet D")
 @twin_argument
 @click.option(
     "--after-version",
@@ -282,9 +278,7 @@ def _summary(update: TwinUpdate, full: bool) -> str:
     return operations_text([update.operation], full=full) + (" (partly withheld)" if partly else "")
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger twin trace pump-7 --direction downstream --devnet D"
-)
+@exampled_command(example="twinledger twin trace pump-7 --direction downstream --devnet D")
 @twin_argument
 @click.option(
     "--direction",
@@ -326,8 +320,7 @@ def trace(
         )
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin watch pump-7 --devnet D
 twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D

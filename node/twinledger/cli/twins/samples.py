@@ -14,7 +14,7 @@ import click
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.output import (
     print_answer,
@@ -55,8 +55,7 @@ _RESUME: Final = "The same command, without --force, records what is missing."
 _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin record pump-7 temperature 73.9
 twinledger twin record pump-7 temperature --csv readings.csv
@@ -267,9 +266,8 @@ def _identity(time_us: int, value: PropertyValue) -> Hashable:
     return time_us, value if is_number else json.dumps(value_to_json(value), sort_keys=True)
 
 
-@click.command(
+@exampled_command(
     "samples",
-    cls=ExampledCommand,
     example="""
 twinledger twin samples pump-7 temperature --from now-1h
 twinledger twin samples pump-7 temperature --from 2027-03-01T08:00Z --to 2027-03-01T09:00Z

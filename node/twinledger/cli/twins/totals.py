@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, twin_argument
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
@@ -22,8 +22,7 @@ def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int |
     return None if time_us is None else hour_bound(text, time_us, is_end=parameter.name == "to_us")
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin totals pump-7 flow --from 2026-12-01T00:00Z --to 2027-01-01T00:00Z --devnet D
 twinledger twin totals pump-7 flow --from now-12h --hourly

@@ -20,7 +20,7 @@ from twinledger.cli.shell.connection import (
     connection_options,
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
-from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import (
     Command,
@@ -126,8 +126,7 @@ async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list
     ]
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin create pump-7 flow=12.5 state=on --model Pump
 twinledger twin create patient-3 vitals/pulse=72 --for member:maintenance
@@ -204,9 +203,8 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     print_result(result, warnings, notes=reader_lines(puts))
 
 
-@click.command(
+@exampled_command(
     "set",
-    cls=ExampledCommand,
     example="""
 twinledger twin set pump-7 flow=13.0 state=on --expected-version 3
 twinledger twin set pump-7 --increment starts=1 --delete note --desired flow=15.0
@@ -316,7 +314,7 @@ async def _stage(
     )
 
 
-@click.command(cls=ExampledCommand, example="twinledger twin relate pump-7 feeds tank-1 --devnet D")
+@exampled_command(example="twinledger twin relate pump-7 feeds tank-1 --devnet D")
 @click.argument("source")
 @click.argument("name")
 @click.argument("other", metavar="TARGET")
@@ -327,9 +325,7 @@ def relate(source: str, name: str, other: str, expected_version: int | None) -> 
     return operations.relate(source, name, other, expected_version=expected_version)
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger twin unrelate pump-7 feeds tank-1 --devnet D"
-)
+@exampled_command(example="twinledger twin unrelate pump-7 feeds tank-1 --devnet D")
 @click.argument("source")
 @click.argument("name")
 @click.argument("other", metavar="TARGET")
@@ -340,9 +336,7 @@ def unrelate(source: str, name: str, other: str, expected_version: int | None) -
     return operations.unrelate(source, name, other, expected_version=expected_version)
 
 
-@click.command(
-    cls=ExampledCommand, example="twinledger twin retire pump-7 --successor pump-8 --devnet D"
-)
+@exampled_command(example="twinledger twin retire pump-7 --successor pump-8 --devnet D")
 @twin_argument
 @click.option("--successor", default="", metavar="TWIN", help="The twin that replaces it.")
 @expected_version_option
@@ -352,8 +346,7 @@ def retire(twin_id: str, successor: str, expected_version: int | None) -> Operat
     return operations.retire_twin(twin_id, successor=successor, expected_version=expected_version)
 
 
-@click.command(
-    cls=ExampledCommand,
+@exampled_command(
     example="""
 twinledger twin migrate pump-7 'dtmi:maker:Pump;2' --dry-run
 twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --unrelate feeds/tank-1
