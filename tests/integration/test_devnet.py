@@ -15,7 +15,8 @@ import pytest
 
 from tests.integration.commands import answer, run
 from tests.lengths import only_full
-from twinledger.client import Code, LedgerError, connect_sync
+from tests.unit.ledger.refusals import refused
+from twinledger.client import Code, connect_sync
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
@@ -98,9 +99,8 @@ def test_a_devnet_comes_up_survives_its_leader_and_keeps_what_it_stored(folder: 
 
 def test_nobody_leads_a_devnet_that_is_down(folder: Path) -> None:
     net = Devnet(create(folder, 1, settings=SETTINGS))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.NO_LEADER):
         asyncio.run(net.kill("leader"))
-    assert raised.value.code is Code.NO_LEADER
     done = run("devnet", "kill", "nowhere-1", "--dir", folder)
     assert json.loads(done.stderr)["code"] == "NO_SUCH_NODE"
     assert net.down().stopped == ()
@@ -120,9 +120,8 @@ def test_a_node_that_will_not_start_is_named_with_its_reason(folder: Path) -> No
 def test_a_node_whose_port_is_taken_says_so(folder: Path) -> None:
     layout = create(folder, 1, settings=SETTINGS)
     host, _, port = layout.nodes[0].client_address.rpartition(":")
-    with socket.create_server((host, int(port))), pytest.raises(LedgerError) as raised:
+    with socket.create_server((host, int(port))), refused(Code.ADDRESS_IN_USE) as raised:
         asyncio.run(Devnet(layout).up(UP_SECONDS))
-    assert raised.value.code is Code.ADDRESS_IN_USE
     assert "utility-1" in raised.value.message
 
 

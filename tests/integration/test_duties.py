@@ -20,6 +20,7 @@ from tests.integration.accounts import (
 )
 from tests.integration.commands import run
 from tests.integration.devnets import running_devnet
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
@@ -102,9 +103,8 @@ def test_another_members_admin_neither_drains_a_node_nor_moves_its_leadership(
         async with talking_to(layout, layout.nodes[0], member="maintenance") as ledger:
             node = ledger.node(layout.nodes[0].name)
             for call in (node.drain, node.take_writes, node.transfer_leadership):
-                with pytest.raises(LedgerError) as refused:
+                with refused(Code.ACCESS_DENIED):
                     await call()
-                assert refused.value.code is Code.ACCESS_DENIED
 
     asyncio.run(story(devnet.layout))
 

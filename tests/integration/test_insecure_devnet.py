@@ -9,8 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from tests.transport_keys import credential
+from tests.unit.ledger.refusals import refused
 from twinledger.cli.root import root
-from twinledger.client import Code, LedgerError, connect_sync, operations
+from twinledger.client import Code, connect_sync, operations
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
@@ -40,9 +41,8 @@ def test_a_client_that_wants_tls_learns_that_there_is_none(layout):
         for node in layout.profile.nodes
     )
     profile = replace(layout.profile, insecure=False, nodes=pinned)
-    with pytest.raises(LedgerError) as refused, connect_sync(profile=profile):
+    with refused(Code.TLS_MISSING), connect_sync(profile=profile):
         pytest.fail("it connected")
-    assert refused.value.code is Code.TLS_MISSING
 
 
 def test_a_node_that_wants_tls_names_the_plaintext_peer(layout):

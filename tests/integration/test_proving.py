@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
 from click.testing import CliRunner
 
 from tests.integration.single_node import SingleNode
@@ -16,7 +15,6 @@ from twinledger.client import (
     Code,
     Identity,
     Ledger,
-    LedgerError,
     Permission,
     Profile,
     Question,
@@ -135,9 +133,8 @@ def test_an_answer_to_another_question_is_refused(tmp_path):
         assert Bundle.decode(raw).claim.kind == "twin"
         others = [proofs.twin("tank-1"), proofs.twin("pump-7", at=later - 1), proofs.head()]
         for question in others:
-            with pytest.raises(LedgerError) as caught:
+            with refused(Code.PROOF_INVALID):
                 proofs.verified(raw, question, ledger.chain_id, None)
-            assert caught.value.code is Code.PROOF_INVALID
 
     with SingleNode(tmp_path) as node:
         with_ledger(node, work)

@@ -14,8 +14,9 @@ from tests.integration.commands import answer
 from tests.integration.devnets import new_devnet
 from tests.strange_certificates import of_version_1, of_version_5
 from tests.transport_keys import credential
+from tests.unit.ledger.refusals import refused
 from twinledger.cli.shell.connection import Connection, find_target
-from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
+from twinledger.client import Code, Identity, Ledger, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import update_node
 from twinledger.credentials.key_files import passphrase_of_environment
@@ -139,10 +140,9 @@ async def rotate_all_under_load(layout: Layout) -> None:
     assert len(presented) == 8
     await same_head(layout)
     # A client's original profile is no longer valid; the devnet's own profile was updated.
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CERTIFICATE_MISMATCH):
         async with connect(profile=first, timeout_seconds=WITHIN_S):
             pytest.fail("it connected")
-    assert refused.value.code is Code.CERTIFICATE_MISMATCH
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         await ledger.linearize()
         assert (await ledger.twins.get("busy")).version == written + 1

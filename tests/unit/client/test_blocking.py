@@ -16,6 +16,7 @@ import pytest
 from scripts.blocking_generator import OUTPUT, ROOT, generate
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.unit.ledger.refusals import refused
 from twinledger.client import (
     Batcher,
     Code,
@@ -124,9 +125,8 @@ def test_calls_block_and_return(node: FakeNode, identity: Identity) -> None:
 def test_errors_are_raised_in_the_callers_thread(node: FakeNode, identity: Identity) -> None:
     node.steps.append(Refusal("ACCESS_DENIED"))
     with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.ACCESS_DENIED):
             ledger.twins.update("pump-7", set={"flow": 13.0})
-        assert raised.value.code is Code.ACCESS_DENIED
         with pytest.raises(LedgerError):
             next(ledger.watch("pump-7", after=Cursor(2**70, 0)))
 

@@ -9,6 +9,7 @@ import pytest
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, connect
 from twinledger.credentials.diagnosis import Handshake, probe
 
@@ -28,31 +29,27 @@ async def test_the_chain_that_is_meant_is_accepted(node: FakeNode, chain_id: str
 
 @looped
 async def test_another_chain_is_refused(node: FakeNode) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.WRONG_CHAIN):
         async with connect(node.address, insecure=True, verify=False, chain_id="ff" * 32):
             pytest.fail("it connected")
-    assert raised.value.code is Code.WRONG_CHAIN
 
 
 def test_a_chain_id_that_is_not_hex_is_refused() -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_REQUEST):
         connect("127.0.0.1:1", chain_id="main", insecure=True, verify=False)
-    assert raised.value.code is Code.BAD_REQUEST
 
 
 def test_a_client_needs_an_address() -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_REQUEST):
         connect([], insecure=True, verify=False)
-    assert raised.value.code is Code.BAD_REQUEST
 
 
 @looped
 async def test_nobody_at_the_address_is_a_lost_connection(node: FakeNode) -> None:
     node.stop()
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONNECTION_LOST) as raised:
         async with connect(node.address, insecure=True, verify=False, timeout_seconds=0.3):
             pytest.fail("it connected")
-    assert raised.value.code is Code.CONNECTION_LOST
     assert node.address in raised.value.message
 
 
@@ -71,10 +68,9 @@ async def test_nobody_at_the_address_is_a_lost_connection(node: FakeNode) -> Non
 )
 @looped
 async def test_whatever_address_a_node_has_it_is_a_lost_connection(address: str) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONNECTION_LOST):
         async with connect(address, insecure=True, verify=False, timeout_seconds=0.3):
             pytest.fail("it connected")
-    assert raised.value.code is Code.CONNECTION_LOST
 
 
 @pytest.mark.parametrize(
@@ -113,17 +109,15 @@ async def test_the_other_nodes_are_learnt_unless_that_is_not_wanted(nodes: Nodes
 async def test_a_foreign_error_is_converted_to_one_of_ours(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
         node.read_steps.append(Loss(status=grpc.StatusCode.PERMISSION_DENIED))
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.BAD_REQUEST):
             await ledger.head()
-    assert raised.value.code is Code.BAD_REQUEST
 
 
 @looped
 async def test_an_error_keeps_its_detail_and_says_what_to_do(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.TWIN_NOT_FOUND) as raised:
             await ledger.twins.get("pump-8")
-    assert raised.value.code is Code.TWIN_NOT_FOUND
     assert raised.value.detail == "pump-8"
     assert raised.value.message == "There is no such twin: pump-8."
     assert raised.value.next_step == "Check the id, or create the twin first."
@@ -142,6 +136,5 @@ async def test_an_error_without_detail_is_just_its_sentence(node: FakeNode) -> N
 async def test_a_closed_client_says_so(node: FakeNode, identity: Identity) -> None:
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
         pass
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_REQUEST):
         await ledger.head()
-    assert raised.value.code is Code.BAD_REQUEST

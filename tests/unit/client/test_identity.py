@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.ledger.key_file import SealCost, StoredKey
@@ -33,9 +34,8 @@ def test_only_its_owner_can_read_a_key_file(tmp_path: Path) -> None:
 def test_a_key_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -> None:
     _, path = saved(tmp_path)
     path.chmod(mode)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.KEY_EXPOSED) as raised:
         Identity.load(path)
-    assert raised.value.code is Code.KEY_EXPOSED
     assert str(path) in raised.value.message
     assert "chmod 600" in raised.value.next_step
 
@@ -81,9 +81,8 @@ def test_a_file_that_is_no_key_file_is_refused(tmp_path: Path, text: str) -> Non
     path = tmp_path / "x.key"
     path.write_text(text)
     path.chmod(0o600)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONFIG_INVALID):
         Identity.load(path)
-    assert raised.value.code is Code.CONFIG_INVALID
 
 
 def test_a_missing_key_file_is_named(tmp_path: Path) -> None:
@@ -92,9 +91,8 @@ def test_a_missing_key_file_is_named(tmp_path: Path) -> None:
 
 
 def test_a_bad_name_is_refused() -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_IDENTITY):
         Identity.generate("nobody")
-    assert raised.value.code is Code.BAD_IDENTITY
 
 
 def sealed(folder: Path) -> tuple[Identity, Path]:
@@ -134,9 +132,8 @@ def test_the_passphrase_may_lie_in_a_file_that_only_its_owner_can_read(
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE_FILE", str(tmp_path / "passphrase"))
     (tmp_path / "passphrase").write_text("open sesame\n")
     (tmp_path / "passphrase").chmod(0o644)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.KEY_EXPOSED):
         Identity.load(path)
-    assert raised.value.code is Code.KEY_EXPOSED
     (tmp_path / "passphrase").chmod(0o600)
     assert Identity.load(path).public_key == identity.public_key
 
@@ -148,9 +145,8 @@ def test_a_file_without_a_passphrase_seals_nothing(
     empty.write_text("\n")
     empty.chmod(0o600)
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE_FILE", str(empty))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.KEY_LOCKED) as raised:
         passphrase_of_environment(tmp_path / "new.key")
-    assert raised.value.code is Code.KEY_LOCKED
     assert str(empty) in raised.value.message
 
 
@@ -180,9 +176,8 @@ def test_a_sealed_key_file_stays_locked_without_its_passphrase(
 def test_a_seal_in_an_unknown_format_is_refused(tmp_path: Path, change: dict[str, object]) -> None:
     _, path = sealed(tmp_path)
     path.write_text(json.dumps({**json.loads(path.read_text()), **change}))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONFIG_INVALID):
         Identity.load(path, lambda _: b"open sesame")
-    assert raised.value.code is Code.CONFIG_INVALID
 
 
 def test_an_external_key_signs_and_is_not_saved(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from tests.unit.execution.chain import MAKER, Chain
+from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, migrate, record
 from tests.unit.twins.models.build import array, enum, model, prop
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
@@ -196,9 +197,8 @@ UPDATE: dict[str, Any] = {"operation": "update", "twin": "pump-7"}
     ],
 )
 def test_a_mistake_has_a_code(content: Any, code: Code) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         operations.from_json(content)
-    assert raised.value.code is code
 
 
 @pytest.mark.parametrize(
@@ -211,9 +211,8 @@ def test_a_mistake_has_a_code(content: Any, code: Code) -> None:
 )
 def test_an_incomplete_operation_is_refused_by_the_ledger(content: Any, code: Code) -> None:
     operation = operations.from_json(content)
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         read_operation(operation, Limits())
-    assert raised.value.code is code
 
 
 def test_a_fault_in_a_shorthand_is_named_by_its_path() -> None:

@@ -8,6 +8,7 @@ from tests.strange_certificates import STRANGE
 from tests.transport_keys import credential
 from tests.unit.client.fake_node import CHAIN_ID, FakeLedger, FakeNode
 from tests.unit.client.looped import looped
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Profile, TrustedNode, connect
 from twinledger.credentials.channels import Credential
 
@@ -97,10 +98,9 @@ async def test_a_node_that_is_down_is_only_a_lost_connection(serve):
     node = serve()
     node.stop()
     profile = trusting(node, credential("node-1").certificate)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONNECTION_LOST):
         async with connect(profile=profile, timeout_seconds=0.3):
             pytest.fail("it connected")
-    assert raised.value.code is Code.CONNECTION_LOST
 
 
 @looped
@@ -151,25 +151,20 @@ async def test_a_profile_that_says_insecure_speaks_plaintext(serve):
 
 
 def test_plaintext_must_be_asked_for():
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_REQUEST, "profile"):
         connect("127.0.0.1:1")
-    assert raised.value.code is Code.BAD_REQUEST
-    assert "profile" in raised.value.detail
 
 
 def test_a_profile_of_another_chain_is_refused():
     profile = Profile(CHAIN_ID, (TrustedNode("a", "a:1", "a:2", (b"x",)),))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.WRONG_CHAIN):
         connect(profile=profile, chain_id="ff" * 32)
-    assert raised.value.code is Code.WRONG_CHAIN
 
 
 def test_an_address_that_the_profile_does_not_name_is_refused():
     profile = Profile(CHAIN_ID, (TrustedNode("a", "a:1", "a:2", (b"x",)),))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.NO_SUCH_NODE, "b:1"):
         connect("b:1", profile=profile)
-    assert raised.value.code is Code.NO_SUCH_NODE
-    assert "b:1" in raised.value.detail
 
 
 @pytest.mark.parametrize("strange", STRANGE)

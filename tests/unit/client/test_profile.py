@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Profile, TrustedNode
 from twinledger.client.connection.nodes import endpoints_of
 
@@ -20,10 +21,8 @@ NODE = '[[nodes]]\nid = "a"\nclient_address = "a:1"\npeer_address = "a:2"\n'
 def fault(folder: Path, text: str) -> str:
     path = folder / "profile.toml"
     path.write_text(text)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONFIG_INVALID, str(path)) as raised:
         Profile.load(path)
-    assert raised.value.code is Code.CONFIG_INVALID
-    assert str(path) in raised.value.detail
     return raised.value.detail
 
 

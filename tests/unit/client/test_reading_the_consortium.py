@@ -7,6 +7,7 @@ import pytest
 
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, IdentityRecord, LedgerError, Role
 from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -42,6 +43,5 @@ async def test_an_operator_reads_the_consortium_but_no_protocol_that_was_not_pro
 
 @looped
 async def test_an_admin_does_not_accept_that_the_protocol_is_hidden() -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.ANSWER_UNPROVEN):
         await reads_denying_the_protocol(Role.ADMIN).consortium(None, allow_uncertified=False)
-    assert raised.value.code is Code.ANSWER_UNPROVEN

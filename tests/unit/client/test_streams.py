@@ -10,6 +10,7 @@ from tests.unit.client import clock
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeLedger, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped, until
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, connect, operations
 from twinledger.client.connection import attempts
 from twinledger.client.connection.session import TIMEOUT_SECONDS
@@ -93,9 +94,8 @@ async def test_an_invalid_watch_is_refused_at_once(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
         node.read_steps.append(Refusal("BAD_REQUEST"))
         async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
-            with pytest.raises(LedgerError) as raised:
+            with refused(Code.BAD_REQUEST):
                 await anext(updates)
-    assert raised.value.code is Code.BAD_REQUEST
 
 
 @looped
@@ -109,9 +109,8 @@ async def test_a_watch_gives_up_when_no_node_serves_it_for_the_clients_timeout(
             waiting = asyncio.ensure_future(anext(updates))
             await until(lambda: len(node.read_steps) < 99)
             now.put_forward(TIMEOUT_SECONDS)
-            with pytest.raises(LedgerError) as raised:
+            with refused(Code.CONNECTION_LOST):
                 await waiting
-    assert raised.value.code is Code.CONNECTION_LOST
 
 
 @looped
@@ -144,9 +143,8 @@ async def test_a_block_out_of_order_is_not_passed_on(
         for flow in range(3):
             await ledger.twins.update("pump-7", set={"flow": flow})
         monkeypatch.setattr(FakeLedger, "block", skipping)
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.ANSWER_UNPROVEN):
             _ = [block async for block in ledger.blocks(0, 2)]
-    assert raised.value.code is Code.ANSWER_UNPROVEN
 
 
 def test_a_cursor_inside_a_transaction_repeats_rather_than_drops() -> None:

@@ -6,6 +6,7 @@ import pytest
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Loss, Refusal, Silence
 from tests.unit.client.looped import looped
+from tests.unit.ledger.refusals import refused
 from twinledger.client import (
     Code,
     Cursor,
@@ -112,9 +113,8 @@ async def test_a_deadline_that_passes_in_refusals_says_so_because_nothing_was_ta
     node.steps.append(Refusal("NO_LEADER", retry_after_us=50_000))
     node.steps.append(Refusal("NO_LEADER", retry_after_us=BEYOND_THE_DEADLINE_US))
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.NO_LEADER) as raised:
             await ledger.twins.update("pump-7", set={"flow": 13.0})
-    assert raised.value.code is Code.NO_LEADER
     assert not isinstance(raised.value, OutcomeUnknown)
     assert len(node.received) == 2
 
@@ -123,9 +123,8 @@ async def test_a_deadline_that_passes_in_refusals_says_so_because_nothing_was_ta
 async def test_an_expiry_alone_is_final(node: FakeNode, identity: Identity) -> None:
     node.steps.append(Refusal("EXPIRED"))
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.EXPIRED):
             await ledger.twins.update("pump-7", set={"flow": 13.0})
-    assert raised.value.code is Code.EXPIRED
 
 
 @looped
@@ -146,9 +145,8 @@ async def test_a_rejection_inside_a_block_carries_its_code_and_receipt(
 async def test_an_expired_stage_is_an_error(node: FakeNode, identity: Identity) -> None:
     node.ledger.outcomes.append("EXPIRED")
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.EXPIRED):
             await ledger.twins.update("pump-7", set={"flow": 13.0})
-    assert raised.value.code is Code.EXPIRED
 
 
 @pytest.mark.parametrize("code", ["BAD_SIGNATURE", "UNKNOWN_SIGNER", "ACCESS_DENIED", "TOO_LARGE"])
@@ -190,14 +188,12 @@ async def test_a_submission_can_wait_until_it_is_certified(
 @looped
 async def test_a_client_without_an_identity_cannot_sign(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.BAD_REQUEST):
             await ledger.twins.retire("pump-7")
-    assert raised.value.code is Code.BAD_REQUEST
 
 
 @looped
 async def test_a_transaction_needs_an_operation(node: FakeNode, identity: Identity) -> None:
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.NO_OPERATIONS):
             await ledger.submit()
-    assert raised.value.code is Code.NO_OPERATIONS

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Timestamp
 from twinledger.client.wire import from_message, microseconds, to_message
 from twinledger.ledger.json_form import parse, value_from_json, value_to_json
@@ -96,9 +97,8 @@ NESTED.append(NESTED)
     ],
 )
 def test_an_unrepresentable_value_is_refused(value: Any, code: Code) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         to_message(value)
-    assert raised.value.code is code
 
 
 @pytest.mark.parametrize(
@@ -112,9 +112,8 @@ def test_an_unrepresentable_value_is_refused(value: Any, code: Code) -> None:
     ],
 )
 def test_json_is_read_strictly(text: str, code: Code) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         parse(text)
-    assert raised.value.code is code
 
 
 @pytest.mark.parametrize(
@@ -131,9 +130,8 @@ def test_json_is_read_strictly(text: str, code: Code) -> None:
     ],
 )
 def test_a_dollar_form_that_is_not_ours_is_refused(content: Any) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BAD_VALUE):
         value_from_json(content)
-    assert raised.value.code is Code.BAD_VALUE
 
 
 def test_a_timestamp_converts_back_to_the_datetime_that_was_written() -> None:

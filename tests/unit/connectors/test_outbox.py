@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, Profile
 from twinledger.connectors import Answer, Kind, Outbox, Problem, Reading, store
 
@@ -92,9 +93,8 @@ def test_a_full_disk_delays_a_call_and_stores_its_reading_once(tmp_path, monkeyp
     ],
 )
 def test_what_no_ledger_accepts_is_refused_when_it_is_built(build, code):
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         build()
-    assert raised.value.code is code
 
 
 def test_a_reading_outside_a_list_is_refused_with_the_remedy(tmp_path):

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node
 from twinledger.credentials.node_keys import (
@@ -47,10 +48,8 @@ def test_a_node_whose_new_key_its_own_ledger_does_not_have_yet_starts_with_it(
 ):
     # Its ledger names a key that is lost, and the members' ledgers one that was made since.
     behind = replace(record, witness_key=b"l" * 32)
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.KEY_MISMATCH, "witness.key"):
         NodeKeys.load(tmp_path, behind)
-    assert refused.value.code is Code.KEY_MISMATCH
-    assert "witness.key" in refused.value.detail
     added = add_signing_key(tmp_path, WITNESS, NAME).public_key
     assert NodeKeys.load(tmp_path, behind).witness.public_key == added
 
@@ -66,9 +65,8 @@ def test_another_nodes_certificate_is_refused_whatever_keys_were_made(tmp_path: 
     add_signing_key(tmp_path, WITNESS, NAME)
     add_signing_key(tmp_path, LOG, NAME)
     (certificate,) = record.certificates
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.KEY_MISMATCH):
         NodeKeys.load(tmp_path, replace(record, certificates=(replace(certificate, der=b"other"),)))
-    assert refused.value.code is Code.KEY_MISMATCH
 
 
 def test_keys_are_replaced_when_the_record_names_others_that_are_there(

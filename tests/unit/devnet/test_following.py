@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consortium.files.genesis import Genesis
@@ -88,6 +89,5 @@ def test_following_the_ledger_writes_nothing_until_the_folder_is_updated(tmp_pat
 
 
 def test_a_node_of_another_chain_is_not_added(layout):
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.WRONG_CHAIN):
         with_node(replace(layout, chain_id=bytes(32)), layout.node_folder(layout.nodes[0]))
-    assert raised.value.code is Code.WRONG_CHAIN

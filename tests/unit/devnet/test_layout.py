@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of
@@ -93,9 +94,8 @@ def test_more_nodes_than_names_have_numbers(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("count", [0, -1, NODES_MAX + 1])
 def test_a_silly_number_of_nodes_is_refused(tmp_path: Path, count: int) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONFIG_INVALID):
         create(tmp_path / "D", count)
-    assert raised.value.code is Code.CONFIG_INVALID
     assert not (tmp_path / "D").exists()
 
 
@@ -124,9 +124,8 @@ def test_a_folder_that_is_no_devnet_is_refused(
 ) -> None:
     if content is not None:
         (tmp_path / "devnet.json").write_text(content)
-    with pytest.raises(LedgerError) as raised:
+    with refused(code):
         Layout.load(tmp_path)
-    assert raised.value.code is code
 
 
 def test_settings_read_back_as_they_were_written() -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.devnet import process
 from twinledger.devnet.process import NodeProcess
@@ -84,9 +85,8 @@ def test_a_process_that_started_at_another_time_is_not_this_node(
 def test_a_pid_reused_by_another_process_is_never_killed(node: NodeProcess, stand: Stand) -> None:
     pid = stand.start(SLEEPER)
     write_pid(node, pid, started(pid))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.NO_SUCH_NODE):
         node.kill()
-    assert raised.value.code is Code.NO_SUCH_NODE
     node.ask_to_stop()
     assert not node.end(time.monotonic() + 1)
     assert stand.running[0].poll() is None
@@ -132,9 +132,8 @@ def test_one_that_will_not_stop_is_killed_and_that_is_reported(
 def test_a_node_is_never_started_twice(node: NodeProcess, stand: Stand) -> None:
     pid = stand.start(SLEEPER, str(node.config))
     write_pid(node, pid, started(pid))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_IN_USE):
         node.start()
-    assert raised.value.code is Code.DATA_IN_USE
 
 
 def test_a_process_that_is_started_is_found_and_its_output_is_kept(

@@ -19,9 +19,9 @@ def only_refused(*codes: Code) -> Iterator[None]:
 
 
 @contextmanager
-def refused(code: Code, detail: str = "") -> Iterator[None]:
+def refused(code: Code, detail: str = "") -> Iterator[pytest.ExceptionInfo[LedgerError]]:
     """The block must be refused with this code, and a detail that holds the text."""
     with pytest.raises(LedgerError) as caught:
-        yield
+        yield caught
     assert caught.value.code is code, caught.value
     assert detail in caught.value.detail

@@ -13,6 +13,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 import twinledger.v1
+from tests.unit.ledger.refusals import refused
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -168,9 +169,8 @@ CHANGE = "operations[0].changes[1]"
     ],
 )
 def test_a_fault_is_named_by_its_path(content: Any, code: Code, path: str) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(code) as raised:
         json_form.message_from_json(transaction_pb2.TransactionBody, content)
-    assert raised.value.code is code
     assert raised.value.detail.startswith(f"{path}: ")
 
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryPages
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.ledger.trees.state_proof import (
     MAX_SIZE,
     End,
@@ -181,6 +181,5 @@ def test_a_lost_page_is_no_invalid_proof():
     tree = tree_of(THOUSAND)
     key = next(key for key in tree.pages if split_page_key(key)[1] == b"7")
     tree.pages[key] = replace_slots(tree.pages[key], {0: b""})
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED):
         [prove(tree, tree.root, key) for key in THOUSAND]
-    assert raised.value.code is Code.DATA_DAMAGED

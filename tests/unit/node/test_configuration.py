@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import Configuration, load
 
@@ -56,10 +57,8 @@ def test_the_content_store_gets_its_quotas_in_bytes(tmp_path):
 def test_a_faulty_file_is_refused_and_named(tmp_path, fault):
     path = tmp_path / "node.toml"
     path.write_text(BAD[fault])
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CONFIG_INVALID, "node.toml"):
         load(path)
-    assert refused.value.code is Code.CONFIG_INVALID
-    assert "node.toml" in refused.value.detail
 
 
 def test_a_mistyped_key_is_named(tmp_path):
@@ -70,9 +69,8 @@ def test_a_mistyped_key_is_named(tmp_path):
 
 
 def test_a_missing_file_is_a_configuration_fault(tmp_path):
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CONFIG_INVALID):
         load(tmp_path / "nowhere.toml")
-    assert refused.value.code is Code.CONFIG_INVALID
 
 
 @pytest.mark.parametrize("written", SETTINGS)

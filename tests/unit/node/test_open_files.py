@@ -4,7 +4,8 @@ import resource
 
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from tests.unit.ledger.refusals import refused
+from twinledger.ledger.errors import Code
 from twinledger.node.configuration import ConnectionsSection
 from twinledger.node.open_files import shares_of, when_files_open
 from twinledger.storage.disk.failure import OutOfFiles
@@ -37,10 +38,8 @@ def test_under_a_low_limit_each_port_has_a_share_and_a_reserve_is_left(limited, 
 
 def test_a_limit_too_low_for_any_node_is_named(limited):
     limited(200)
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CONFIG_INVALID, "ulimit -n"):
         shares_of(WANTED)
-    assert refused.value.code is Code.CONFIG_INVALID
-    assert "ulimit -n" in refused.value.detail
 
 
 def test_an_operation_that_runs_out_of_file_descriptors_is_retried(monkeypatch):

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.predictions.samples import anomaly, forecast
 from twinledger.ledger.canonical import INT_MAX, Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -44,9 +45,8 @@ def test_the_digest_is_the_documented_one_and_ignores_the_sign_of_zero():
     ids=lambda change: next(iter(change)),
 )
 def test_a_value_that_breaks_the_form_is_refused(change):
-    with pytest.raises(LedgerError) as caught:
+    with refused(Code.BAD_PREDICTION):
         Prediction.from_value(FORECAST.to_value() | change)
-    assert caught.value.code is Code.BAD_PREDICTION
 
 
 def test_any_value_in_any_entry_raises_nothing_but_a_ledger_error():

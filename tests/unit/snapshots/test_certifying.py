@@ -51,16 +51,13 @@ def test_a_head_that_the_witnesses_did_not_certify_does_not_count(
     root = ChainProofs(grown.stores.chain).history_root(121)
     with pytest.raises(LedgerError):
         heads.certificate([], note(grown, 121, root, SigningKey.load(bytes(32))))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.HEIGHT_NOT_REACHED):
         heads.certificate([], note(grown, 120, root))
-    assert raised.value.code is Code.HEIGHT_NOT_REACHED
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.HEIGHT_NOT_REACHED):
         heads.certificate([], b"")
-    assert raised.value.code is Code.HEIGHT_NOT_REACHED
     other = heads.certificate([], note(grown, 121, bytes(32)))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.PROOF_INVALID):
         heads.check_extends(other, ())
-    assert raised.value.code is Code.PROOF_INVALID
     heads.close()
 
 

@@ -14,7 +14,7 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.test_files import PAIRS
 from tests.unit.snapshots.test_install import MANIFEST, written
 from twinledger.consensus import Configuration, NodeId, SnapshotToInstall
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.node.snapshots import fetching as snapshot_fetching
 from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetcher, _PartReader
 from twinledger.storage.snapshots.files import SnapshotFolder
@@ -69,9 +69,8 @@ def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFe
 async def test_a_broken_fetch_resumes_where_it_stopped(tmp_path: Path) -> None:
     leader = Leader(SnapshotFolder(tmp_path / "there"), ends_after=2)
     offer = leader.offer(5, PAIRS)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.CONNECTION_LOST):
         await fetching(leader, tmp_path / "here", offer)._fetch(offer)
-    assert raised.value.code is Code.CONNECTION_LOST
     leader.ends_after = 1 << 30
     files = await fetching(leader, tmp_path / "here", offer)._fetch(offer)
     assert leader.sent == list(range(6))

@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.test_install import MANIFEST, written
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest
 
@@ -25,9 +26,8 @@ def test_the_newest_whole_snapshot_is_found_and_two_are_kept(tmp_path: Path) -> 
     assert newest is not None
     assert newest.manifest == all_made[2].manifest
     assert folder.find(all_made[1].manifest.id).manifest.height == 100
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.SNAPSHOT_GONE):
         folder.find(all_made[0].manifest.id)
-    assert raised.value.code is Code.SNAPSHOT_GONE
 
 
 def test_a_half_written_snapshot_is_ignored(tmp_path: Path) -> None:
@@ -69,9 +69,8 @@ def test_a_wrong_chunk_is_not_kept(tmp_path: Path) -> None:
     whole = made(SnapshotFolder(tmp_path / "there"), 5)
     files = SnapshotFolder(tmp_path / "here").incoming(whole.manifest_bytes)
     for number, chunk in ((0, whole.chunk(1)), (6, whole.chunk(0)), (0, b"")):
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.SNAPSHOT_INVALID):
             files.keep(number, chunk)
-        assert raised.value.code is Code.SNAPSHOT_INVALID
     assert files.missing == tuple(range(6))
 
 
@@ -89,9 +88,8 @@ def test_a_manifest_is_read_strictly() -> None:
         replace(good, entry_hash=b""),
     ]
     for raw in [b"", b"\x00", good.encode() + b"\x00", *(manifest.encode() for manifest in bad)]:
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.SNAPSHOT_INVALID):
             Manifest.decode(raw)
-        assert raised.value.code is Code.SNAPSHOT_INVALID
 
 
 def test_a_snapshot_reuses_the_chunks_that_never_change(tmp_path: Path) -> None:
@@ -117,9 +115,8 @@ def test_nothing_is_reused_from_a_snapshot_that_lost_a_chunk(damaged: int, tmp_p
     earlier = made(folder, 5)
     path = earlier.path / f"{damaged:08d}"
     path.write_bytes(b"?" + path.read_bytes()[1:])
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.SNAPSHOT_GONE):
         earlier.served_chunk(damaged)
-    assert raised.value.code is Code.SNAPSHOT_GONE
     assert folder.start_writing().reuse(earlier, b"h") is None
 
 

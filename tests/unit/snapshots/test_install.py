@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
+from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.twins.models.build import model, relationship
 from twinledger.client import operations as op
@@ -390,9 +391,8 @@ def test_data_that_does_not_follow_from_the_head_is_refused(
     tmp_path: Path,
 ) -> None:
     files = remade(taken, tmp_path, change)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.SNAPSHOT_INVALID) as raised:
         installed(tmp_path / "chain", files, grown)
-    assert raised.value.code is Code.SNAPSHOT_INVALID
     assert message in raised.value.message
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain, witness_key
+from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.storing import find_endorsement
@@ -126,9 +127,8 @@ def test_without_the_certificates_a_node_reports_that_it_cannot_prove_yet(
     (snapshot.path / CERTIFICATES_NAME).unlink(missing_ok=True)
     late = joined(tmp_path / "data", old, snapshot)
     assert list(late.stores.heads.members()) == list(old.stores.heads.members())
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.NOT_CERTIFIED):
         bundle(late.stores, late, certificate(old, HEIGHT + 1))
-    assert raised.value.code is Code.NOT_CERTIFIED
     late.close()
 
 
@@ -175,6 +175,5 @@ def test_the_file_is_read_as_it_was_written_and_nothing_else_is(old: Chain) -> N
     backwards = encode_certificates(reversed(of_changes(old)))
     twice = encode_certificates(2 * of_changes(old)[:1])
     for wrong in (b"", raw[:-1], raw + b"\0", backwards, twice, encode_certificates([b"no note"])):
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.SNAPSHOT_INVALID):
             decode_certificates(wrong)
-        assert raised.value.code is Code.SNAPSHOT_INVALID

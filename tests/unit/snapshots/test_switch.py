@@ -11,6 +11,7 @@ import pytest
 
 from scripts.benchmark.chain import NODE, Chain
 from tests.unit.client.looped import looped
+from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
@@ -143,9 +144,8 @@ def test_a_snapshot_that_does_not_verify_leaves_the_folder_as_it_was(
     grown: Chain, taken: SnapshotFiles, behind: Path, tmp_path: Path
 ) -> None:
     files = remade(taken, tmp_path, flip(receipts_key(60)))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.SNAPSHOT_INVALID):
         prepare_switch(behind, grown.genesis.raw, files, check_room=None)
-    assert raised.value.code is Code.SNAPSHOT_INVALID
     assert state(behind) == OLD
 
 
@@ -164,9 +164,8 @@ async def test_one_whose_chain_would_fill_the_disk_is_given_up(
     with ThreadPoolExecutor(1) as thread:
         anything = cast("Any", None)
         fetching = SnapshotFetcher(anything, cast("Any", folder), thread, thread)
-        with pytest.raises(LedgerError) as raised:
+        with refused(Code.DISK_LOW):
             await fetching._install(anything, taken)
-    assert raised.value.code is Code.DISK_LOW
     assert not (behind / "chain.new").exists()
     assert state(behind) == OLD
 

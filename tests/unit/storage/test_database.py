@@ -8,7 +8,8 @@ from pathlib import Path
 import plyvel
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from tests.unit.ledger.refusals import refused
+from twinledger.ledger.errors import Code
 from twinledger.storage.disk import database as database_module
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REPLACE_NODE, FailureExit, StorageFailure
@@ -180,16 +181,14 @@ def test_new_names_are_synced_once_leveldb_changed_files(
 
 def test_a_store_is_opened_by_one_process_at_a_time(tmp_path: Path) -> None:
     database = opened(tmp_path / "x", create=True)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_IN_USE):
         opened(tmp_path / "x")
-    assert raised.value.code is Code.DATA_IN_USE
     database.close()
 
 
 def test_a_missing_store_is_not_made_by_opening(tmp_path: Path) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED):
         opened(tmp_path / "x")
-    assert raised.value.code is Code.DATA_DAMAGED
 
 
 def test_a_store_is_not_made_over_another(tmp_path: Path) -> None:
@@ -208,12 +207,10 @@ def test_damage_found_while_reading_is_reported(tmp_path: Path) -> None:
     content[10] ^= 1
     table.write_bytes(content)
     database = opened(tmp_path / "x")
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED):
         database.get(b"\0")
-    assert raised.value.code is Code.DATA_DAMAGED
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED):
         list(database.scan(b"", b"\xff"))
-    assert raised.value.code is Code.DATA_DAMAGED
     database.close()
 
 

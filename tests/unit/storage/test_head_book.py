@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from tests.unit.ledger.refusals import refused
+from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead
@@ -130,9 +131,8 @@ def test_an_unreadable_record_stops_the_node(path: Path, key: bytes, record: byt
     database = Database(path, MOVE_HEADS, cache_bytes=1 << 20)
     database.write([(key, record)], sync=True)
     database.close()
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED) as raised:
         HeadBook.open(path)
-    assert raised.value.code is Code.DATA_DAMAGED
     assert "folders 'heads' and 'chain'" in raised.value.next_step
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.execution.chain import two_members
+from tests.unit.ledger.refusals import refused
 from tests.unit.storage.power import flip_bit
 from tests.unit.storage.writing import append, create_log, open_log, persist
 from twinledger.consensus import NodeId
@@ -142,9 +143,8 @@ def test_two_corrupted_slots_are_damage(path: Path) -> None:
     advanced(path, mark(1))
     flip_bit(path, 100)
     flip_bit(path, 4096 + 100)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DATA_DAMAGED):
         HeadMark.open(path)
-    assert raised.value.code is Code.DATA_DAMAGED
 
 
 def test_a_folder_without_its_mark_may_not_sign_and_a_start_does_not_make_it(

@@ -9,6 +9,7 @@ from sqlalchemy import select
 
 from tests.integration.content.test_secrecy import on_disk
 from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from tests.unit.ledger.refusals import refused
 from tests.user import until
 from twinledger.client import operations as op
 from twinledger.ledger.content.header import CHUNK_BYTES
@@ -158,9 +159,8 @@ def test_a_download_ends_when_its_reader_is_removed(rig):
 
     assert rig.run(next_chunk()) == LONG[:CHUNK_BYTES]
     rig.wait_for(rig.ledger.content.unshare("archive", "long.bin", READERS[:1]).height)
-    with pytest.raises(LedgerError) as caught:
+    with refused(Code.NOT_A_READER):
         rig.run(next_chunk())
-    assert caught.value.code is Code.NOT_A_READER
 
 
 def test_a_download_that_fails_midway_cannot_look_whole(rig, vault, monkeypatch):

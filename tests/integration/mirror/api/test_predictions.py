@@ -6,8 +6,9 @@ import pytest
 from click.testing import CliRunner
 
 from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig
+from tests.unit.ledger.refusals import refused
 from twinledger.cli.root import root
-from twinledger.client import Code, Identity, LedgerError, ModelHash, Profile, Role
+from twinledger.client import Code, Identity, ModelHash, Profile, Role
 from twinledger.client import operations as op
 from twinledger.client import predictions as sdk
 from twinledger.client.reading.recorded_samples import read_samples
@@ -77,9 +78,8 @@ def test_the_most_points_fit_a_transaction_and_one_more_is_refused_before_sendin
     rig.write(op.create_twin("p-long"))
     points = [(DAY_US + n, n / 7) for n in range(POINTS_MAX + 1)]
     forecast = rig.ledger.predictions.forecast
-    with pytest.raises(LedgerError) as caught:
+    with refused(Code.BAD_PREDICTION):
         forecast("p-long.level", "p-long", "level", points, model=MODEL, inputs=[])
-    assert caught.value.code is Code.BAD_PREDICTION
     receipt = forecast("p-long.level", "p-long", "level", points[1:], model=MODEL, inputs=[])
     rig.wait_for(receipt.height)
     assert rig.get("/twins/p-long.level/score")["forecast"]["waiting"] == POINTS_MAX

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleFile, read_samples, sample_lines
 from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
 
@@ -49,10 +50,8 @@ def test_times_may_have_a_zone_or_be_microseconds(tmp_path: Path) -> None:
     ],
 )
 def test_a_fault_names_its_line(tmp_path: Path, line: bytes, code: Code, words: str) -> None:
-    with pytest.raises(LedgerError) as raised:
+    with refused(code, "a.csv, line 2: ") as raised:
         read(tmp_path, b"2027-03-01,1\n" + line)
-    assert raised.value.code is code
-    assert "a.csv, line 2: " in raised.value.detail
     assert words in raised.value.detail
 
 

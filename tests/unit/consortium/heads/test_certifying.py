@@ -14,6 +14,7 @@ from tests.unit.consortium.heads.world import (
     signed,
     witnesses,
 )
+from tests.unit.ledger.refusals import refused
 from twinledger.consortium.heads import Purpose
 from twinledger.consortium.heads.claims import MAX_CLAIMS
 from twinledger.consortium.heads.own_heads import OwnHeads
@@ -88,9 +89,8 @@ def test_a_key_that_signed_another_head_of_a_size_signs_no_more():
     branch = Branch("a")
     branch.grow(3)
     own = OwnHeads(ORIGIN, branch.history, 3)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.DIVERGED):
         Signing(own, Branch("b").head(3))
-    assert raised.value.code is Code.DIVERGED
     signing = Signing(own, Branch("b").head(5))
     assert signing.batch(10, None) == ()
     for height in (3, 4):

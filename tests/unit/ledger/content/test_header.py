@@ -19,7 +19,7 @@ from twinledger.ledger.content.header import (
     read_chunks,
 )
 from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName, TwinId
 
 CHAIN = bytes(range(32))
@@ -103,9 +103,8 @@ def test_a_bad_header_that_its_author_committed_to_is_refused_unquoted(wrong: di
     fields: Any = {"chunks": bytes(32), "media_type": "", "name": "", "salt": bytes(32), "size": 1}
     Header.decode(encode(fields))
     raw = encode({**fields, **wrong})
-    with pytest.raises(LedgerError) as caught:
+    with refused(Code.BAD_CONTENT) as caught:
         open_header(CHAIN, reference_to(raw), raw)
-    assert caught.value.code is Code.BAD_CONTENT
     assert "secret" not in str(caught.value)
 
 

@@ -2,9 +2,10 @@
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.slider import round_step_us
@@ -87,9 +88,8 @@ def test_a_time_without_a_zone_is_in_utc():
 
 @pytest.mark.parametrize("text", ["soon", "10000-01-01", "9" * 19, "9" * 5000])
 def test_anything_else_is_no_time(text):
-    with pytest.raises(LedgerError) as refusal:
+    with refused(Code.BAD_REQUEST):
         time_of("at", text)
-    assert refusal.value.code is Code.BAD_REQUEST
 
 
 def test_the_slider_moves_in_round_steps_and_never_has_too_many():

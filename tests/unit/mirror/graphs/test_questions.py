@@ -11,6 +11,7 @@ from sqlalchemy import event
 
 from tests.lengths import only_full
 from tests.postgres import empty_database
+from tests.unit.ledger.refusals import refused
 from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, ask, build
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
@@ -123,12 +124,10 @@ def test_hidden_twins_and_relationships_are_absent_and_cut_nothing(plant: Mirror
 @pytest.mark.parametrize("twin_id", ["pump-b", "missing"])
 def test_a_hidden_twin_is_refused_like_a_missing_one(plant: Mirrored, twin_id: str) -> None:
     for question in set(Question) - {Question.NETWORK}:
-        with pytest.raises(LedgerError) as refusal:
+        with refused(Code.TWIN_NOT_FOUND):
             ask(plant, questions.answer, question, twin_id, target_id="main", by=GUEST)
-        assert refusal.value.code is Code.TWIN_NOT_FOUND
-    with pytest.raises(LedgerError) as refusal:
+    with refused(Code.TWIN_NOT_FOUND):
         ask(plant, questions.shortest_path, "well", twin_id, by=GUEST)
-    assert refusal.value.code is Code.TWIN_NOT_FOUND
 
 
 def test_the_past_has_the_relationships_of_its_height_or_time(database_url: str) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
+from tests.unit.ledger.refusals import refused
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.intake import CallSender, FairShares, Intake, OpenCall
@@ -164,10 +165,9 @@ async def silence() -> AsyncIterator[bytes]:
 @looped
 async def test_a_call_whose_message_does_not_come_in_time_is_ended() -> None:
     port = intake(message_s=0)
-    with pytest.raises(LedgerError) as ended:
+    with refused(Code.REQUEST_TIMEOUT):
         async with call(port, "device") as room:
             await room.receive(silence())
-    assert ended.value.code is Code.REQUEST_TIMEOUT
     assert port._bytes.used == 0
 
 

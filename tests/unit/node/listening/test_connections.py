@@ -12,8 +12,9 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.client.looped import looped, until
+from tests.unit.ledger.refusals import refused
 from twinledger.credentials.certificates import fingerprint
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.node.listening import connections as connections_module
 from twinledger.node.listening.barring import FIRST_S
 from twinledger.node.listening.connections import (
@@ -93,15 +94,13 @@ def test_a_listen_name_without_a_host_is_a_configuration_error(monkeypatch):
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CONFIG_INVALID):
         Port.at("clients", "nowhere:7101", most=80, address_percent=50)
-    assert refused.value.code is Code.CONFIG_INVALID
 
 
 def test_a_listen_name_that_no_resolver_accepts_is_a_configuration_error():
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.CONFIG_INVALID):
         Port.at("clients", "a..b:7101", most=80, address_percent=50)
-    assert refused.value.code is Code.CONFIG_INVALID
 
 
 @pytest.fixture(params=["127.0.0.1", "::1", "::"])
@@ -188,8 +187,8 @@ def test_bytes_that_calls_account_for_later_do_not_count():
 def test_a_gateway_that_goes_on_sending_without_a_right_to_does_not_flood():
     """Of each large transaction 64 KiB come before it is refused."""
     floods, (gateway,) = Floods(), connections(1)
-    for refused in range(10_000):
-        assert floods.count({gateway: refused << 16}, refused / 20) == set()
+    for number in range(10_000):
+        assert floods.count({gateway: number << 16}, number / 20) == set()
 
 
 def test_bytes_received_long_ago_do_not_count():

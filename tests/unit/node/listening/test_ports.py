@@ -19,6 +19,7 @@ import pytest
 
 from tests.memory import peak_memory
 from tests.transport_keys import credential
+from tests.unit.ledger.refusals import refused
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential, open_channel
 from twinledger.devnet.creation import HOST, free_ports
@@ -287,9 +288,8 @@ def test_nobody_else_listens_where_a_port_does(host):
             async with listening(host=host) as port:
                 await port.change(credential("insurer-1"))
                 other._address = f"{HOST}:{port.port.number}"
-                with pytest.raises(LedgerError) as refused:
+                with refused(Code.ADDRESS_IN_USE):
                     await other.open()
-                assert refused.value.code is Code.ADDRESS_IN_USE
             await other.open()
         finally:
             await other.close()

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
@@ -57,9 +58,8 @@ def test_leadership_goes_to_the_named_node_and_the_answer_names_the_leader() -> 
 def test_leadership_goes_only_to_another_voter(to: NodeId) -> None:
     async def story(node: Led, duties: Duties) -> None:
         leading(node)
-        with pytest.raises(LedgerError) as refused:
+        with refused(Code.TRANSFER_FAILED):
             await duties.transfer(to)
-        assert refused.value.code is Code.TRANSFER_FAILED
         assert node.replica.leads
 
     run_story(story)
@@ -68,10 +68,8 @@ def test_leadership_goes_only_to_another_voter(to: NodeId) -> None:
 def test_a_transfer_that_nobody_takes_up_is_reported_as_failed() -> None:
     async def story(node: Led, duties: Duties) -> None:
         leading(node)
-        with pytest.raises(LedgerError) as refused:
+        with refused(Code.TRANSFER_FAILED, BEFORE):
             await duties.transfer(None)
-        assert refused.value.code is Code.TRANSFER_FAILED
-        assert BEFORE in refused.value.detail
 
     run_story(story)
 

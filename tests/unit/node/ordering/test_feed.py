@@ -3,9 +3,8 @@
 import asyncio
 from functools import partial
 
-import pytest
-
-from twinledger.ledger.errors import Code, LedgerError
+from tests.unit.ledger.refusals import refused
+from twinledger.ledger.errors import Code
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
 
@@ -53,9 +52,8 @@ def test_waiters_are_notified_when_the_node_stops():
         waiting = asyncio.create_task(feed.reached(2))
         await asyncio.sleep(0)
         feed.close()
-        with pytest.raises(LedgerError) as stopped:
+        with refused(Code.STOPPING):
             await waiting
-        assert stopped.value.code is Code.STOPPING
 
     asyncio.run(story())
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.certificates import check
@@ -59,9 +60,8 @@ def test_a_node_starts_with_any_key_that_its_record_names(tmp_path, keys):
         certificates = (NodeCertificate(presented, 1),)
         loaded.check(Node(NODE_ID, "a:1", "a:2", True, witness, log, certificates))
     certificates = (NodeCertificate(b"another", 1),)
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.KEY_MISMATCH):
         loaded.check(Node(NODE_ID, "a:1", "a:2", True, witness, log, certificates))
-    assert refused.value.code is Code.KEY_MISMATCH
 
 
 def test_obsolete_keys_are_deleted_and_the_node_still_starts(tmp_path, keys):
@@ -84,9 +84,8 @@ def test_a_node_whose_certificates_were_all_changed_while_it_was_away_starts_wit
 def test_certificates_that_were_made_later_for_another_node_are_refused(tmp_path, keys):
     first = keys.transports[0].certificate
     forget_transports(tmp_path, [add_transport(tmp_path, "maker/maker-1")])
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.KEY_MISMATCH):
         load(tmp_path, keys, first)
-    assert refused.value.code is Code.KEY_MISMATCH
 
 
 def test_a_folder_without_any_key_says_which_is_missing(tmp_path, keys):

@@ -176,9 +176,8 @@ def test_a_peer_whose_certificate_has_expired_is_cut_off_but_only_a_removed_one_
         records = NodeRecords(NodeId("me"), [record(b"old")], 0)
         stream = await Stream(service(replica, Memory(), records), HELLO, b"old").greeted()
         asyncio.get_running_loop().call_soon(records.executed, 1, after)
-        with pytest.raises(LedgerError) as closed:
+        with refused(code):
             await stream.end_when_closed()
-        assert closed.value.code is code
         assert replica.gone == gone
 
     asyncio.run(story())
@@ -219,9 +218,8 @@ def test_a_stream_is_also_cut_off_while_its_greeting_is_still_being_sent() -> No
         for _ in range(3):
             await asyncio.sleep(0)
         sent.set()
-        with pytest.raises(LedgerError) as closed:
+        with refused(Code.PEER_UNKNOWN):
             await serving
-        assert closed.value.code is Code.PEER_UNKNOWN
 
     asyncio.run(story())
 
@@ -432,9 +430,8 @@ def test_a_stream_that_was_refused_reports_nothing() -> None:
     async def story() -> None:
         replica = FakeReplica()
         stranger = pb.PeerHello(node_id=PEER, chain_id=b"other", protocol_version=1)
-        with pytest.raises(LedgerError) as refused:
+        with refused(Code.WRONG_CHAIN):
             await Stream(service(replica, Memory()), stranger).greeted()
-        assert refused.value.code is Code.WRONG_CHAIN
         assert replica.gone == []
 
     asyncio.run(story())
@@ -488,9 +485,8 @@ def test_the_log_position_in_a_call_is_not_checked_against_newer_stream_messages
         peers.submission = Taking()  # type: ignore[assignment]
         call = pb.ForwardTransactionsRequest(hello=HELLO, transactions=[b"t"])
         assert not (await peers.forward_transactions(call, None)).refusals
-        with pytest.raises(LedgerError) as refused:
+        with refused(Code.PEER_REGRESSED):
             await Stream(peers, HELLO).greeted()
-        assert refused.value.code is Code.PEER_REGRESSED
 
     asyncio.run(story())
 

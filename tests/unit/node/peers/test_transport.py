@@ -18,7 +18,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.callbacks import peer_callbacks
 from twinledger.consensus import Index, NodeId, ReadResponse, Term
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.node.clock import Clock
 from twinledger.node.peers.dialling import Dialling, Endpoint
 from twinledger.node.peers.outbox import MAX_QUEUED_BYTES
@@ -152,9 +152,8 @@ def test_a_forward_under_way_is_lost_when_its_peer_is_dialled_anew_and_nobody_is
             forward = asyncio.create_task(made.peers[PEER].forward([b"transaction"]))
             await within(old.forwarded.wait())
             made.follow([(PEER, Dialling(after, None))])
-            with pytest.raises(LedgerError) as lost:
+            with refused(Code.CONNECTION_LOST):
                 await within(forward)
-            assert lost.value.code is Code.CONNECTION_LOST
 
     asyncio.run(story())
 
@@ -425,9 +424,8 @@ def test_a_stream_stays_while_its_endpoint_is_valid_whatever_this_node_presents(
 
 
 def test_a_peer_without_a_certificate_is_never_dialled():
-    with pytest.raises(LedgerError) as refused:
+    with refused(Code.BAD_CERTIFICATE):
         Dialling("a:1", ()).endpoint(0)
-    assert refused.value.code is Code.BAD_CERTIFICATE
 
 
 @looped

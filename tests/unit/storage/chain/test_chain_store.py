@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.storage.executing import Node, execution, genesis, receipt, transaction_id
 from tests.unit.storage.writing import create_log, open_log
 from twinledger.consensus import EntryKind
@@ -29,9 +30,8 @@ def test_a_new_chain_is_of_no_height(tmp_path: Path) -> None:
     ChainStore.create(tmp_path / "chain")
     chain = ChainStore.open(tmp_path / "chain", log)
     assert chain.applied_height is None
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BLOCK_NOT_FOUND):
         chain.header(0)
-    assert raised.value.code is Code.BLOCK_NOT_FOUND
     chain.close()
     log.close()
 
@@ -73,9 +73,8 @@ def test_genesis_is_a_block_without_a_body(node: Node) -> None:
 @pytest.mark.parametrize("height", [-1, 2, 2**63])
 def test_a_block_beyond_the_chain_is_not_found(node: Node, height: int) -> None:
     node.commit({})
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BLOCK_NOT_FOUND):
         node.chain.block(height)
-    assert raised.value.code is Code.BLOCK_NOT_FOUND
 
 
 def test_the_state_is_what_the_last_write_said(node: Node) -> None:
@@ -179,9 +178,8 @@ def test_snapshots_are_bounded_and_closing_makes_room(
     monkeypatch.setattr(chain_store, "MAX_SNAPSHOTS", 2)
     node = node.restarted()
     first, second = node.chain.snapshot(), node.chain.snapshot()
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.OVERLOADED):
         node.chain.snapshot()
-    assert raised.value.code is Code.OVERLOADED
     first.close()
     first.close()
     third = node.chain.snapshot()

@@ -2,12 +2,11 @@
 
 from pathlib import Path
 
-import pytest
-
 from scripts.benchmark.chain import Chain
+from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, EntryKind, NodeId
 from twinledger.consortium.members import Consortium
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 
 
 def test_the_consortium_of_every_height_is_found(tmp_path: Path) -> None:
@@ -22,7 +21,6 @@ def test_the_consortium_of_every_height_is_found(tmp_path: Path) -> None:
         Consortium.decode(chain.stores.chain.consortium_at(height)) for height in range(13)
     ]
     assert [consortium.set_number for consortium in consortiums] == [0] * 6 + [1] * 6 + [2]
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.BLOCK_NOT_FOUND):
         chain.stores.chain.consortium_at(13)
-    assert raised.value.code is Code.BLOCK_NOT_FOUND
     chain.close()

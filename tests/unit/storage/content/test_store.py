@@ -4,9 +4,9 @@ import errno
 import os
 import shutil
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.storage.content.items import CHAIN_ID, files_in, flip, sample
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.ledger.errors import Code, LedgerError
@@ -36,13 +37,6 @@ def store_in(folder: Path, **options: Any) -> ContentStore:
 @pytest.fixture
 def store(tmp_path: Path) -> ContentStore:
     return store_in(tmp_path)
-
-
-@contextmanager
-def refused(code: Code) -> Iterator[None]:
-    with pytest.raises(LedgerError) as caught:
-        yield
-    assert caught.value.code is code
 
 
 @pytest.mark.parametrize("size", [0, 1, CHUNK_BYTES, CHUNK_BYTES + 1])

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.storage.writing import (
     GENESIS_HASH,
     append,
@@ -95,9 +96,8 @@ def test_a_tail_can_be_removed_without_a_replacement(log: LogStore, tmp_path: Pa
 def test_committed_entries_are_never_removed(log: LogStore) -> None:
     append(log, 3)
     log.write(persist(commit=2))
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.INTERNAL):
         log.write(persist(truncate_from=2))
-    assert raised.value.code is Code.INTERNAL
     assert log.last_index() == 3
 
 
@@ -133,9 +133,8 @@ def test_entries_are_paged_by_bytes_and_at_least_one_is_given(log: LogStore) -> 
 @pytest.mark.parametrize(("low", "high"), [(0, 2), (2, 2), (1, 5), (4, 5)])
 def test_entries_that_are_not_kept_are_not_asked_for(log: LogStore, low: int, high: int) -> None:
     append(log, 3)
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.INTERNAL):
         log.entries(Index(low), Index(high), 100)
-    assert raised.value.code is Code.INTERNAL
 
 
 def test_terms_and_hashes_beyond_the_cache_come_from_the_disk(log: LogStore) -> None:

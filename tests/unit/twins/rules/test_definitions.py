@@ -5,8 +5,9 @@ import pytest
 from tests.unit.execution.chain import Chain
 from tests.unit.execution.rule_traffic import RULES
 from tests.unit.execution.ruling import definition
+from tests.unit.ledger.refusals import refused
 from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code
 from twinledger.twins.rules.definitions import definition_from_canonical, read_definition
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import AddRule, Expression, RuleDefinition
@@ -44,9 +45,8 @@ BAD = {
 
 @pytest.mark.parametrize("fields", BAD.values(), ids=BAD)
 def test_a_malformed_rule_is_refused(fields):
-    with pytest.raises(LedgerError) as raised:
+    with refused(Code.INVALID_RULE):
         read_definition(RuleDefinition(**{"name": "rule", "model": "Machine", **fields}))
-    assert raised.value.code is Code.INVALID_RULE
 
 
 @pytest.mark.parametrize("scope", ['model "a/b"', 'twin "pump"'])
