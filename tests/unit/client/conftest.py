@@ -2,11 +2,12 @@
 
 import math
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 
 from tests.unit.client.fake_node import FakeLedger, FakeNode
-from twinledger.client import Identity
+from twinledger.client import Identity, connect
 from twinledger.client.reading import light_client
 
 Nodes = Callable[[int], list[FakeNode]]
@@ -41,3 +42,9 @@ def node(nodes: Nodes) -> FakeNode:
 @pytest.fixture
 def identity() -> Identity:
     return Identity.generate("utility/gateway")
+
+
+def connected(*nodes: FakeNode, identity: Identity | None = None) -> Any:
+    """Returns a client of fake nodes, which prove nothing."""
+    addresses = [node.address for node in nodes]
+    return connect(addresses, insecure=True, verify=False, identity=identity)

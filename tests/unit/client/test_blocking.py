@@ -16,6 +16,7 @@ import pytest
 from scripts.blocking_generator import OUTPUT, ROOT, generate
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.unit.client.test_submit_many import updates
 from tests.unit.ledger.refusals import refused
 from twinledger.client import (
     Batcher,
@@ -30,7 +31,6 @@ from twinledger.client import (
     SyncLedger,
     connect,
     connect_sync,
-    operations,
 )
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.generated import (
@@ -136,7 +136,7 @@ def test_many_transactions_go_through_a_window_of_any_size(
     node: FakeNode, identity: Identity, window: int
 ) -> None:
     with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        outcomes = list(ledger.submit_many(_updates(100), window=window))
+        outcomes = list(ledger.submit_many(updates(100), window=window))
     assert sorted(outcome.position for outcome in outcomes) == list(range(100))
     assert all(outcome.receipt.committed for outcome in outcomes)
 
@@ -147,7 +147,7 @@ def test_transactions_yielded_before_a_source_failed_get_their_outcomes(
 ) -> None:
     positions = list[int]()
     with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        outcomes = ledger.submit_many([*_updates(before), [], *_updates(2)])
+        outcomes = ledger.submit_many([*updates(before), [], *updates(2)])
         with pytest.raises(LedgerError, match="NO_OPERATIONS"):
             positions.extend(outcome.position for outcome in outcomes)
     assert sorted(positions) == list(range(before))
@@ -157,7 +157,7 @@ def test_transactions_yielded_before_a_source_failed_get_their_outcomes(
 def test_a_pickled_transaction_counts_as_sent(node: FakeNode, identity: Identity) -> None:
     """Its original may have been sent since it was put into an outbox."""
     with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
-        signed = ledger.sign(*_updates(1))
+        signed = ledger.sign(*updates(1))
         outbox = pickle.dumps(signed)
         ledger.send(signed)
         node.steps.append(Refusal("BAD_SIGNATURE"))
@@ -169,7 +169,7 @@ def test_a_source_is_read_in_the_callers_thread(node: FakeNode, identity: Identi
     threads = set()
 
     def source() -> Iterator[Operation]:
-        for update in _updates(3):
+        for update in updates(3):
             threads.add(threading.current_thread())
             yield update
 
@@ -200,13 +200,6 @@ def test_the_background_thread_ends_with_the_client(node: FakeNode) -> None:
         assert any(each.name == "twinledger-client" for each in threading.enumerate())
     assert not any(each.name == "twinledger-client" for each in threading.enumerate())
     assert threading.active_count() <= before + 1
-
-
-def _updates(count: int) -> list[Operation]:
-    return [
-        operations.update_twin("pump-7", [operations.set_property("flow", float(number))])
-        for number in range(count)
-    ]
 
 
 def test_a_closed_client_says_so_and_leaves_no_stream_behind(

@@ -9,6 +9,7 @@ import pytest
 
 from tests.transport_keys import credential
 from tests.unit.client import clock
+from tests.unit.client.conftest import connected
 from tests.unit.client.fake_node import CHAIN_ID, GIVE_UP_SECONDS, FakeLedger, FakeNode
 from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
@@ -68,7 +69,7 @@ async def test_a_client_signs_by_what_it_learns_when_it_connects(
 ) -> None:
     node.ledger.block_time_us = time.time_ns() // 1000 + YEAR_US
     node.ledger.limits = replace(DEFAULT_LIMITS, max_lifetime_us=60 * SECOND_US)
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         assert ledger.now_us == node.ledger.block_time_us
         assert ledger.sign(RETIRE).expires_at_us == ledger.now_us + 50 * SECOND_US
 

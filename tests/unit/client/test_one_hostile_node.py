@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Loss, Refusal, Silence
 from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
@@ -31,11 +31,6 @@ from twinledger.client.reading import streams
 from twinledger.v1 import ledger_service_pb2 as pb
 
 A_THOUSAND_YEARS_US = 1000 * 365 * 86_400 * 1_000_000
-
-
-def connected(*nodes: FakeNode, identity: Identity | None = None) -> Any:
-    addresses = [node.address for node in nodes]
-    return connect(addresses, insecure=True, verify=False, identity=identity)
 
 
 @pytest.fixture(autouse=True)

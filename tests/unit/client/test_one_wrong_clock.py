@@ -2,18 +2,18 @@
 
 import logging
 from collections.abc import Callable, Iterator
-from contextlib import aclosing
 from typing import Any
 
 import pytest
 
-from tests.unit.client.conftest import Nodes
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Refusal
+from tests.unit.client.conftest import Nodes, connected
+from tests.unit.client.fake_node import GIVE_UP_SECONDS, Refusal
 from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
+from tests.unit.client.test_one_hostile_node import watch
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.test_light import grown
-from twinledger.client import Code, Cursor, Identity, Ledger, connect, operations, proofs
+from twinledger.client import Code, Identity, Ledger, connect, operations, proofs
 from twinledger.client.connection import attempts
 from twinledger.client.sending import pipeline
 
@@ -33,10 +33,6 @@ def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attempts, "LATE_SECONDS", GIVE_UP_SECONDS)
     monkeypatch.setattr(pipeline, "LATE_SECONDS", GIVE_UP_SECONDS)
     monkeypatch.setattr(attempts, "_PAUSE_SECONDS_MAX", 0.05)
-
-
-def connected(*nodes: FakeNode, identity: Identity | None = None) -> Any:
-    return connect([n.address for n in nodes], insecure=True, verify=False, identity=identity)
 
 
 async def update(ledger: Ledger) -> object:
@@ -66,11 +62,6 @@ async def listed(ledger: Ledger) -> object:
 
 async def traced(ledger: Ledger) -> object:
     return await ledger.twins.trace("pump-7")
-
-
-async def watch(ledger: Ledger) -> object:
-    async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
-        return await anext(updates)
 
 
 async def blocks(ledger: Ledger) -> object:

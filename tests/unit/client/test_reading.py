@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from grpc import ServicerContext
 
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import FakeNode, Loss, Refusal, abort
 from tests.unit.client.looped import looped
 from twinledger.client import (
@@ -26,7 +26,7 @@ from twinledger.v1 import consortium_service_pb2, operation_pb2
 async def test_a_read_asks_for_the_height_of_the_last_receipt(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         await ledger.twins.get("pump-7")
         receipt = await ledger.twins.update("pump-7", set={"flow": 13.0})
         twin = await ledger.twins.get("pump-7")
@@ -37,9 +37,7 @@ async def test_a_read_asks_for_the_height_of_the_last_receipt(
 @looped
 async def test_a_history_waits_for_a_node_that_lags(nodes: Nodes, identity: Identity) -> None:
     first, second = nodes(2)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 13.0})
         first.stop()
         second.behind.extend([0, 0, 0])
@@ -74,8 +72,8 @@ async def test_no_read_goes_behind_a_write_while_nobody_leads(
 async def test_after_linearizing_reads_see_writes_acknowledged_to_others(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False) as reader:
-        async with connect(node.address, insecure=True, verify=False, identity=identity) as writer:
+    async with connected(node) as reader:
+        async with connected(node, identity=identity) as writer:
             await writer.twins.update("pump-7", set={"flow": 13.0})
         assert await reader.linearize() == 1
         await reader.twins.get("pump-7")
@@ -85,7 +83,7 @@ async def test_after_linearizing_reads_see_writes_acknowledged_to_others(
 @looped
 async def test_a_read_is_repeated_at_the_next_node(nodes: Nodes) -> None:
     first, second = nodes(2)
-    async with connect([first.address, second.address], insecure=True, verify=False) as ledger:
+    async with connected(first, second) as ledger:
         first.read_steps.append(Loss())
         await ledger.twins.get("pump-7")
     assert len(second.reads) == 1
@@ -95,7 +93,7 @@ async def test_a_read_is_repeated_at_the_next_node(nodes: Nodes) -> None:
 async def test_lists_and_histories_are_read_to_their_end(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         for flow in range(5):
             await ledger.twins.update("pump-7", set={"flow": flow})
         listed = [twin.id async for twin in ledger.twins.list()]
@@ -108,7 +106,7 @@ async def test_lists_and_histories_are_read_to_their_end(
 
 @looped
 async def test_a_trace_follows_relationships(node: FakeNode) -> None:
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         trace = await ledger.twins.trace("pump-7", Direction.UPSTREAM, names=["feeds"])
     assert [(twin.id, twin.depth) for twin in trace.twins] == [("pump-7", 0), ("tank-1", 1)]
     assert trace.relationships == (TracedRelationship("pump-7", "feeds", "tank-1"),)
@@ -118,7 +116,7 @@ async def test_a_trace_follows_relationships(node: FakeNode) -> None:
 
 @looped
 async def test_blocks_heads_and_nodes_are_read(node: FakeNode, identity: Identity) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         receipt = await ledger.twins.update("pump-7", set={"flow": 13.0})
         block = await ledger.block(receipt.height)
         head = await ledger.head()
@@ -144,7 +142,7 @@ async def test_identities_are_listed(node: FakeNode) -> None:
         revoked=True,
     )
     node.identities.append(record)
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         (listed,) = [identity async for identity in ledger.identities.list()]
     assert (listed.identity, listed.role, listed.revoked) == ("utility/gateway", Role.DEVICE, True)
 
@@ -152,7 +150,7 @@ async def test_identities_are_listed(node: FakeNode) -> None:
 @pytest.mark.parametrize("height", [-1, -(2**70)])
 @looped
 async def test_a_negative_height_is_refused(node: FakeNode, height: int) -> None:
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         with pytest.raises(LedgerError):
             await ledger.block(height)
         with pytest.raises(LedgerError):

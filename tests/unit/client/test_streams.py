@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from tests.unit.client import clock
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import FakeLedger, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
-from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, connect, operations
+from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, operations
 from twinledger.client.connection import attempts
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.records.twins import updates_of_block
@@ -20,7 +20,7 @@ from twinledger.v1 import block_pb2, twin_service_pb2
 
 @looped
 async def test_watching_begins_after_a_cursor(node: FakeNode, identity: Identity) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         first = await ledger.twins.update("pump-7", set={"flow": 1.0})
         await ledger.twins.update("pump-7", set={"flow": 2.0})
         async with aclosing(ledger.watch("pump-7", after=first.cursor)) as updates:
@@ -40,7 +40,7 @@ async def test_closing_a_watch_ends_its_call_at_the_node(
         calls.append(context)
         return reached(ledger, height, context)
 
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 1.0})
         monkeypatch.setattr(FakeLedger, "reached", noting)
         async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
@@ -55,9 +55,7 @@ async def test_a_watch_goes_on_behind_the_last_update_when_its_stream_breaks(
     first, second = nodes(2)
     first.hang_up_after.append(2)
     second.hang_up_after.append(3)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         for flow in range(9):
             await ledger.twins.update("pump-7", set={"flow": flow})
         versions = []
@@ -75,9 +73,7 @@ async def test_a_watch_from_now_on_misses_nothing_when_it_breaks_before_the_firs
     nodes: Nodes, identity: Identity
 ) -> None:
     first, second = nodes(2)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 1.0})
         first.hang_up_after.append(0)
         async with aclosing(ledger.watch("pump-7")) as updates:
@@ -91,7 +87,7 @@ async def test_a_watch_from_now_on_misses_nothing_when_it_breaks_before_the_firs
 
 @looped
 async def test_an_invalid_watch_is_refused_at_once(node: FakeNode) -> None:
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         node.read_steps.append(Refusal("BAD_REQUEST"))
         async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
             with refused(Code.BAD_REQUEST):
@@ -103,7 +99,7 @@ async def test_a_watch_gives_up_when_no_node_serves_it_for_the_clients_timeout(
     node: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = clock.put_into(attempts, monkeypatch)
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         node.read_steps.extend([Loss()] * 100)
         async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
             waiting = asyncio.ensure_future(anext(updates))
@@ -119,9 +115,7 @@ async def test_blocks_come_once_each_though_the_stream_breaks(
 ) -> None:
     first, second = nodes(2)
     first.hang_up_after.append(2)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         for flow in range(5):
             await ledger.twins.update("pump-7", set={"flow": flow})
         heights = [block.height async for block in ledger.blocks(1, 5)]
@@ -139,7 +133,7 @@ async def test_a_block_out_of_order_is_not_passed_on(
     def skipping(ledger: FakeLedger, height: int) -> block_pb2.Block:
         return honest(ledger, height + 1 if height == 1 else height)
 
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         for flow in range(3):
             await ledger.twins.update("pump-7", set={"flow": flow})
         monkeypatch.setattr(FakeLedger, "block", skipping)

@@ -3,7 +3,7 @@
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import FakeNode, Loss, Refusal, Silence
 from tests.unit.client.looped import looped
 from tests.unit.ledger.refusals import refused
@@ -15,7 +15,6 @@ from twinledger.client import (
     OutcomeUnknown,
     Rejected,
     Stage,
-    connect,
     operations,
 )
 from twinledger.client.connection import attempts, failures
@@ -26,7 +25,7 @@ BEYOND_THE_DEADLINE_US = 3_600_000_000
 
 @looped
 async def test_an_update_returns_its_receipt(node: FakeNode, identity: Identity) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         receipt = await ledger.twins.update("pump-7", set={"flow": 13.0}, expected_version=1)
     assert receipt.committed
     assert receipt.cursor == Cursor(1, 0)
@@ -50,9 +49,7 @@ async def test_a_lost_connection_sends_the_same_bytes_to_the_next_node(
 ) -> None:
     first, second = nodes(2)
     first.steps.append(loss)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         receipt = await ledger.twins.update("pump-7", set={"flow": 13.0})
     assert first.received == second.received
     assert first.ledger.height == receipt.height == 1
@@ -63,7 +60,7 @@ async def test_a_node_that_is_gone_is_replaced_by_one_that_the_ledger_names(
     nodes: Nodes, identity: Identity
 ) -> None:
     first, second = nodes(2)
-    async with connect(first.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(first, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 1.0})
         first.stop()
         receipt = await ledger.twins.update("pump-7", set={"flow": 2.0})
@@ -79,9 +76,7 @@ async def test_a_retryable_refusal_is_retried_with_the_same_bytes(
     first, second = nodes(2)
     first.steps.append(Refusal(code, retry_after_us=20_000))
     second.steps.append(Refusal(code, retry_after_us=20_000))
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         receipt = await ledger.twins.update("pump-7", set={"flow": 13.0})
     assert receipt.height == 1
     assert len(set(first.received + second.received)) == 1
@@ -93,7 +88,7 @@ async def test_a_deadline_that_passes_in_silence_leaves_the_outcome_unknown_and_
     node: FakeNode, identity: Identity
 ) -> None:
     node.steps.append(Silence())
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with pytest.raises(OutcomeUnknown) as raised:
             await ledger.twins.update("pump-7", set={"flow": 13.0}, timeout_seconds=0.3)
         unknown = raised.value
@@ -112,7 +107,7 @@ async def test_a_deadline_that_passes_in_refusals_says_so_because_nothing_was_ta
     monkeypatch.setattr(failures, "_RETRY_AFTER_US_MAX", BEYOND_THE_DEADLINE_US)
     node.steps.append(Refusal("NO_LEADER", retry_after_us=50_000))
     node.steps.append(Refusal("NO_LEADER", retry_after_us=BEYOND_THE_DEADLINE_US))
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with refused(Code.NO_LEADER) as raised:
             await ledger.twins.update("pump-7", set={"flow": 13.0})
     assert not isinstance(raised.value, OutcomeUnknown)
@@ -122,7 +117,7 @@ async def test_a_deadline_that_passes_in_refusals_says_so_because_nothing_was_ta
 @looped
 async def test_an_expiry_alone_is_final(node: FakeNode, identity: Identity) -> None:
     node.steps.append(Refusal("EXPIRED"))
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with refused(Code.EXPIRED):
             await ledger.twins.update("pump-7", set={"flow": 13.0})
 
@@ -132,7 +127,7 @@ async def test_a_rejection_inside_a_block_carries_its_code_and_receipt(
     node: FakeNode, identity: Identity
 ) -> None:
     node.ledger.outcomes.append("VERSION_MISMATCH")
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with pytest.raises(Rejected) as raised:
             await ledger.twins.update("pump-7", set={"flow": 13.0}, expected_version=9)
     assert raised.value.code is Code.VERSION_MISMATCH
@@ -144,7 +139,7 @@ async def test_a_rejection_inside_a_block_carries_its_code_and_receipt(
 @looped
 async def test_an_expired_stage_is_an_error(node: FakeNode, identity: Identity) -> None:
     node.ledger.outcomes.append("EXPIRED")
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with refused(Code.EXPIRED):
             await ledger.twins.update("pump-7", set={"flow": 13.0})
 
@@ -155,7 +150,7 @@ async def test_a_non_retryable_refusal_is_raised_at_once(
     node: FakeNode, identity: Identity, code: str
 ) -> None:
     node.steps.append(Refusal(code, detail="of utility/gateway"))
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with pytest.raises(LedgerError) as raised:
             await ledger.twins.update("pump-7", set={"flow": 13.0})
     assert raised.value.code is Code(code)
@@ -167,7 +162,7 @@ async def test_a_non_retryable_refusal_is_raised_at_once(
 async def test_posting_returns_before_a_block_holds_the_transaction(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         transaction = ledger.sign(operations.retire_twin("pump-7"))
         status = await ledger.post(transaction)
         later = await ledger.transaction(transaction.id)
@@ -180,20 +175,20 @@ async def test_posting_returns_before_a_block_holds_the_transaction(
 async def test_a_submission_can_wait_until_it_is_certified(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         receipt = await ledger.submit(operations.retire_twin("pump-7"), certified=True)
     assert receipt.committed
 
 
 @looped
 async def test_a_client_without_an_identity_cannot_sign(node: FakeNode) -> None:
-    async with connect(node.address, insecure=True, verify=False) as ledger:
+    async with connected(node) as ledger:
         with refused(Code.BAD_REQUEST):
             await ledger.twins.retire("pump-7")
 
 
 @looped
 async def test_a_transaction_needs_an_operation(node: FakeNode, identity: Identity) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with refused(Code.NO_OPERATIONS):
             await ledger.submit()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.unit.client import clock
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import FakeNode, Refusal, Silence
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
@@ -42,7 +42,7 @@ def updates(count: int) -> list[Operation]:
 async def test_many_transactions_take_few_messages_and_each_has_one_outcome(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many(updates(500))]
     assert sorted(outcome.position for outcome in outcomes) == list(range(500))
     assert all(outcome.receipt.committed for outcome in outcomes)
@@ -61,7 +61,7 @@ async def test_a_message_is_bounded(
 ) -> None:
     update = operations.update_twin("pump-7", [operations.set_property("text", text)])
     async with (
-        connect(node.address, insecure=True, verify=False, identity=identity) as ledger,
+        connected(node, identity=identity) as ledger,
         ledger.pipeline(wait=Wait.NONE) as many,
     ):
         many.add(ledger.sign_many([update] * count))
@@ -80,9 +80,7 @@ async def test_the_next_node_gets_what_has_no_outcome_once_and_in_order(
     first, second = nodes(2)
     first.steps.append(Refusal("POOL_FULL", retry_after_us=5_000_000))
     first.hang_up_after.append(2)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         given = ledger.sign_many(updates(4))
         assert all([o.receipt.committed async for o in ledger.submit_many(given)])
     assert second.received == [given[position].raw for position in (0, 2, 3)]
@@ -126,7 +124,7 @@ async def test_one_that_is_in_flight_is_not_sent_again_when_an_earlier_delay_end
 async def test_outcomes_belong_to_the_transactions_at_their_positions(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         given = [ledger.sign(update) for update in updates(50)]
         outcomes = {o.position: o async for o in ledger.submit_many(given)}
     for position, transaction in enumerate(given):
@@ -140,7 +138,7 @@ async def test_one_transaction_that_is_too_large_has_its_outcome_without_any_nod
 ) -> None:
     text = "x" * TRANSACTION_BYTES_MAX
     large = operations.update_twin("pump-7", [operations.set_property("text", text)])
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many([large])]
         with refused(Code.TOO_LARGE, "the protocol's hard limit"):
             await ledger.submit(large)
@@ -159,7 +157,7 @@ async def test_no_more_than_the_window_is_in_flight(node: FakeNode, identity: Id
             asked.append(len(asked) + 1 - taken)
             yield update
 
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         async for _ in ledger.submit_many(source(), window=7):
             taken += 1
     assert taken == 40
@@ -175,9 +173,7 @@ async def test_a_lost_stream_is_opened_at_the_next_node_and_the_same_bytes_are_s
     first, second = nodes(2)
     first.hang_up_after.append(20)
     second.hang_up_after.append(30)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         outcomes = [o async for o in ledger.submit_many(updates(200), window=64)]
     assert sorted(outcome.position for outcome in outcomes) == list(range(200))
     assert all(outcome.receipt.committed for outcome in outcomes)
@@ -191,9 +187,7 @@ async def test_a_node_that_stops_in_the_middle_loses_nothing(
 ) -> None:
     first, second = nodes(2)
     done = 0
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         async for outcome in ledger.submit_many(updates(300), window=16):
             assert outcome.receipt.committed
             done += 1
@@ -209,7 +203,7 @@ async def test_a_transaction_that_found_no_room_is_sent_again(
     node: FakeNode, identity: Identity
 ) -> None:
     node.steps.extend(Refusal("POOL_FULL", retry_after_us=10_000) for _ in range(25))
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many(updates(50))]
     assert all(outcome.receipt.committed for outcome in outcomes)
     assert sum(Counter(node.received).values()) == 75
@@ -219,9 +213,7 @@ async def test_a_transaction_that_found_no_room_is_sent_again(
 async def test_a_node_that_takes_nothing_any_more_is_left(nodes: Nodes, identity: Identity) -> None:
     first, second = nodes(2)
     first.steps.extend(Refusal("STOPPING") for _ in range(5))
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many(updates(5))]
     assert all(outcome.receipt.committed for outcome in outcomes)
     assert second.received
@@ -233,7 +225,7 @@ async def test_a_failure_of_one_transaction_does_not_affect_the_others(
 ) -> None:
     node.steps.append(Refusal("BAD_SIGNATURE"))
     node.ledger.outcomes.append("VERSION_MISMATCH")
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = {o.position: o async for o in ledger.submit_many(updates(3))}
     codes = {position: o.error.code if o.error else None for position, o in outcomes.items()}
     assert codes == {0: Code.BAD_SIGNATURE, 1: Code.VERSION_MISMATCH, 2: None}
@@ -247,9 +239,7 @@ async def test_another_node_is_asked_about_many_rejections_in_few_messages(
 ) -> None:
     first, second = nodes(2)
     first.ledger.outcomes.extend(["VERSION_MISMATCH"] * 500)
-    async with connect(
-        [first.address, second.address], insecure=True, verify=False, identity=identity
-    ) as ledger:
+    async with connected(first, second, identity=identity) as ledger:
         outcomes = [o async for o in ledger.submit_many(updates(500))]
     assert [o.error.code for o in outcomes if o.error] == [Code.VERSION_MISMATCH] * 500
     assert sum(second.messages) == 500
@@ -262,7 +252,7 @@ async def test_silence_until_the_deadline_leaves_the_outcome_unknown(
 ) -> None:
     now = clock.put_into(pipeline, monkeypatch)
     node.steps.append(Silence())
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         many = ledger.submit_many(updates(2), timeout_seconds=TIMEOUT_S)
         answered = await anext(many)
         now.put_forward(TIMEOUT_S)
@@ -277,7 +267,7 @@ async def test_refusals_until_the_deadline_say_so(
 ) -> None:
     now = clock.put_into(pipeline, monkeypatch)
     node.steps.append(Refusal("POOL_FULL", retry_after_us=3_600_000_000))
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         many = ledger.submit_many(updates(2), timeout_seconds=TIMEOUT_S)
         assert (await anext(many)).position == 1
         now.put_forward(TIMEOUT_S)
@@ -301,7 +291,7 @@ async def test_a_source_that_fails_raises_once_the_outcomes_before_it_are_there(
         async for outcome in ledger.submit_many(source()):
             positions.append(outcome.position)  # noqa: PERF401 - kept when the source raises
 
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         with pytest.raises(LedgerError, match="line 4"):
             await take_all(ledger)
     assert sorted(positions) == [0, 1, 2]
@@ -311,7 +301,7 @@ async def test_a_source_that_fails_raises_once_the_outcomes_before_it_are_there(
 async def test_without_waiting_an_outcome_only_says_that_a_node_accepted_it(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = [o async for o in ledger.submit_many(updates(3), wait=Wait.NONE)]
     assert [o.status.stage for o in outcomes if o.status] == [Stage.PENDING] * 3
     with pytest.raises(LedgerError):
@@ -322,7 +312,7 @@ async def test_without_waiting_an_outcome_only_says_that_a_node_accepted_it(
 async def test_outcomes_can_wait_until_they_are_certified(
     node: FakeNode, identity: Identity
 ) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         outcomes = [o async for o in ledger.submit_many(updates(3), wait=Wait.CERTIFIED)]
     assert [o.status.stage for o in outcomes if o.status] == [Stage.CERTIFIED] * 3
     assert all(o.receipt.committed for o in outcomes)
@@ -330,5 +320,5 @@ async def test_outcomes_can_wait_until_they_are_certified(
 
 @looped
 async def test_nothing_to_submit_ends_at_once(node: FakeNode, identity: Identity) -> None:
-    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+    async with connected(node, identity=identity) as ledger:
         assert [outcome async for outcome in ledger.submit_many([])] == []

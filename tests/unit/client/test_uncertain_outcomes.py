@@ -7,7 +7,7 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import (
     GIVE_UP_SECONDS,
     FakeLedger,
@@ -41,10 +41,6 @@ NOT_LET_IN = Refusal("TOKEN_REFUSED")
 def _no_node_is_late(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attempts, "LATE_SECONDS", GIVE_UP_SECONDS)
     monkeypatch.setattr(pipeline, "LATE_SECONDS", GIVE_UP_SECONDS)
-
-
-def connected(*nodes: FakeNode, identity: Identity) -> Any:
-    return connect([n.address for n in nodes], insecure=True, verify=False, identity=identity)
 
 
 class Misanswering(FakeNode):

@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.conftest import Nodes
+from tests.unit.client.conftest import Nodes, connected
 from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Refusal, Silence, abort
 from tests.unit.client.looped import looped, until
-from tests.unit.client.test_uncertain_outcomes import connected
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, OutcomeUnknown, Stage, operations
 from twinledger.client.connection import attempts, shared_streams

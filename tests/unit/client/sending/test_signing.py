@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from tests.unit.client.conftest import connected
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode
 from tests.unit.client.looped import looped
-from tests.unit.client.test_uncertain_outcomes import connected
 from twinledger.client import Identity, connect_sync, operations
 from twinledger.client.operations import Operation
 from twinledger.client.sending.signing import Draft, sign_together
