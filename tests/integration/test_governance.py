@@ -8,8 +8,6 @@ import pytest
 
 from tests.integration.commands import answer, refusal
 
-MEMBERS = ("utility", "maintenance", "sensors")
-
 
 @pytest.fixture(scope="module")
 def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:

@@ -27,10 +27,6 @@ def cluster() -> Cluster:
     return cluster
 
 
-def to(name: str) -> object:
-    return lambda message: isinstance(message, Append) and message.recipient == name
-
-
 def test_no_change_before_the_leader_committed_in_its_own_term(cluster: Cluster) -> None:
     with pytest.raises(LeaderNotReady):
         cluster[S2].propose_configuration((S2, S3, S4), (S5,), Index(0))

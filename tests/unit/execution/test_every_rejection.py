@@ -19,6 +19,7 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
+from tests.unit.execution.hostile import proposal_of
 from tests.unit.execution.ruling import adopt, adopted, definition
 from tests.unit.execution.test_transaction import BAD as BAD_TRANSACTIONS
 from tests.unit.ledger.wire import (
@@ -69,7 +70,7 @@ from twinledger.consortium.governance.changes import (
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import count, find_proposal
+from twinledger.consortium.governance.proposals import count
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.context import Context
@@ -171,7 +172,7 @@ OPERATIONS: dict[Code, Operation] = {
 def expired(chain: Chain) -> bytes:
     """A vote in the block after the last one it could have stood in."""
     chain.append(time_us=START_US + DEFAULT_RULES.proposal_lifetime_us + 1)
-    return chain.sign(vote(3, plan_of(chain, 3), approve=True))
+    return chain.sign(vote(3, proposal_of(chain, 3).plan, approve=True))
 
 
 def too_often(chain: Chain) -> bytes:
@@ -330,7 +331,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.TOO_MUCH_CONTENT: one_file_more,
     Code.READER_LEFT: for_a_former_member,
     Code.JOIN_INVALID: lambda chain: proposing(chain, AdmitMember(b"no join file")),
-    Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, plan_of(chain, 1), approve=True)),
+    Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, proposal_of(chain, 1).plan, approve=True)),
     Code.PLAN_CHANGED: lambda chain: chain.sign(vote(1, bytes(32), approve=True)),
     Code.PROPOSAL_EXPIRED: expired,
     Code.TOO_MANY_ADMINS: one_admin_more,
@@ -352,15 +353,9 @@ def passing(chain: Chain, change: Change) -> None:
     chain.append(proposing(chain, change))
     number = count(chain.state)
     (passed,) = chain.append(
-        chain.sign(vote(number, plan_of(chain, number), approve=True), by=[MAKER])
+        chain.sign(vote(number, proposal_of(chain, number).plan, approve=True), by=[MAKER])
     )
     assert passed.committed
-
-
-def plan_of(chain: Chain, number: int) -> bytes:
-    proposal = find_proposal(chain.state, number)
-    assert proposal is not None
-    return proposal.plan
 
 
 def used(chain: Chain) -> bytes:

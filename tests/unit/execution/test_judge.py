@@ -22,6 +22,7 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
+from tests.unit.execution.hostile import proposal_of
 from tests.unit.execution.test_transaction import BAD
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import (
@@ -47,7 +48,7 @@ from twinledger.client.operations import (
 )
 from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
 from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import count, find_proposal
+from twinledger.consortium.governance.proposals import count
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, load_consortium
@@ -277,7 +278,7 @@ def removed_by_its_own_vote(*after: Operation) -> tuple[Chain, Judged]:
     decide(chain, AdmitMember(join_of("plant", 5000)), by=[UTILITY, MAKER])
     chain.submit(create("pump"), by=[plant])
     propose_change(chain, RemoveMember(MemberName("plant")))
-    removal = vote(2, plan_of(chain, 2), approve=True)
+    removal = vote(2, proposal_of(chain, 2).plan, approve=True)
     return chain, chain.submit(removal, *after, by=[plant])
 
 
@@ -291,14 +292,8 @@ def decide(chain: Chain, change: Change, by: Sequence[Signer]) -> None:
     propose_change(chain, change)
     number = count(chain.state)
     for voter in by[1:]:
-        approval = vote(number, plan_of(chain, number), approve=True)
+        approval = vote(number, proposal_of(chain, number).plan, approve=True)
         assert chain.submit(approval, by=[voter]).committed
-
-
-def plan_of(chain: Chain, number: int) -> bytes:
-    proposal = find_proposal(chain.state, number)
-    assert proposal is not None
-    return proposal.plan
 
 
 PLANT_KEY = signer("plant/new").key.public_key

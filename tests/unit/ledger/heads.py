@@ -22,11 +22,6 @@ def head_of(tree: MemoryHistory, size: int, origin: str = ORIGIN) -> Checkpoint:
     return Checkpoint(origin, size, root(tree, size))
 
 
-def signed_head(name: str, checkpoint: Checkpoint, timestamp_s: int = NOW_S) -> SignedHead:
-    made = cosign(witness_key(name), name, checkpoint, timestamp_s)
-    return SignedHead(checkpoint, made)
-
-
 def claim(name: str, checkpoint: Checkpoint, timestamp_s: int = NOW_S, *, by: str = "") -> Claim:
     """A head that a witness signed, with its own key or the one that follows from another name."""
     key = witness_key(by or name)

@@ -1,6 +1,5 @@
 """A node that joins by a snapshot of all that twins and models can hold goes on like the others."""
 
-import shutil
 from pathlib import Path
 
 import pytest
@@ -11,15 +10,13 @@ from tests.unit.execution.fuzzing import execute
 from tests.unit.execution.ruling import MODEL, adopt, fired
 from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from tests.unit.ledger.wire import create, set_
-from tests.unit.snapshots.conftest import snapshot_of
+from tests.unit.snapshots.conftest import joined_by_snapshot
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code
 from twinledger.ledger.receipt import EventKind
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.twins.state_kinds import TABLE, kind_of
 
 NOT_OF_TWINS = (b"config", b"protocol", b"recovery", b"evidence", b"endorse", b"own", b"dead")
@@ -40,17 +37,6 @@ class Logged(memory.Chain):
         self.entries.append((kind, payload))
         self.blocks.append(super().execute(payload, term, kind))
         return self.blocks[-1]
-
-
-def joined_by_snapshot(path: Path, other: Chain) -> Chain:
-    files = snapshot_of(other)
-    DataFolder.create(path, other.genesis.raw, NODE, reserve_bytes=1 << 20)
-    shutil.copytree(files.path, path / "snapshots" / files.path.name)
-    own = SnapshotFolder(path / "snapshots").newest()
-    assert own is not None
-    prepare_switch(path, other.genesis.raw, own, check_room=None)
-    commit_switch(path, own)
-    return Chain.open(path)
 
 
 def tallies(chain: Chain) -> list[tuple[bytes, bytes]]:

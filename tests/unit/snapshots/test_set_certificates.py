@@ -1,15 +1,14 @@
 """The certificates of all witness changes accompany a snapshot, because proofs need them."""
 
-import shutil
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import NODE, Chain, witness_key
+from scripts.benchmark.chain import Chain, witness_key
 from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.conftest import snapshot_of
+from tests.unit.snapshots.conftest import joined_by_snapshot, snapshot_of
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import certify, witness_set
@@ -25,15 +24,15 @@ from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.set_changes import set_changes
-from twinledger.storage.folder.data_folder import DataFolder, Stores
-from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.folder.data_folder import Stores
+from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.set_certificates import (
     CERTIFICATES_NAME,
     decode_certificates,
     encode_certificates,
     write_certificates,
 )
-from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
+from twinledger.storage.snapshots.switch import prepare_switch
 
 CHANGES = (11, 25)
 HEIGHT = 40
@@ -86,17 +85,6 @@ def of_changes(chain: Chain) -> list[bytes]:
     return [raw for _, raw in chain.stores.heads.changes()]
 
 
-def joined(path: Path, old: Chain, files: SnapshotFiles) -> Chain:
-    """Returns a node that caught up from the snapshot, with the files in its folder."""
-    DataFolder.create(path, old.genesis.raw, NODE, reserve_bytes=1 << 20)
-    shutil.copytree(files.path, path / "snapshots" / files.path.name)
-    own = SnapshotFolder(path / "snapshots").newest()
-    assert own is not None
-    prepare_switch(path, old.genesis.raw, own, check_room=None)
-    commit_switch(path, own)
-    return Chain.open(path)
-
-
 def bundle(stores: Stores, chain: Chain, raw: bytes) -> bytes:
     with stores.chain.snapshot() as reader:
         paths = ChangePaths(stores.heads, chain.genesis.body, partial(find_endorsement, reader))
@@ -113,7 +101,7 @@ def test_a_node_that_came_by_a_snapshot_serves_the_same_bundles_through_the_chan
     old: Chain, snapshot: SnapshotFiles, tmp_path: Path
 ) -> None:
     write_certificates(snapshot.path, of_changes(old))
-    late = joined(tmp_path / "data", old, snapshot)
+    late = joined_by_snapshot(tmp_path / "data", old, snapshot)
     newest = certificate(old, HEIGHT + 1)
     made = bundle(late.stores, late, newest)
     assert made == bundle(old.stores, old, newest)
@@ -125,7 +113,7 @@ def test_without_the_certificates_a_node_reports_that_it_cannot_prove_yet(
     old: Chain, snapshot: SnapshotFiles, tmp_path: Path
 ) -> None:
     (snapshot.path / CERTIFICATES_NAME).unlink(missing_ok=True)
-    late = joined(tmp_path / "data", old, snapshot)
+    late = joined_by_snapshot(tmp_path / "data", old, snapshot)
     assert list(late.stores.heads.members()) == list(old.stores.heads.members())
     with refused(Code.NOT_CERTIFIED):
         bundle(late.stores, late, certificate(old, HEIGHT + 1))
@@ -138,7 +126,7 @@ def test_an_invalid_certificate_is_left_out_and_the_others_stay(
     first, second = of_changes(old)
     last = first.rstrip(b"\n")[-8:]
     write_certificates(snapshot.path, [first.replace(last, b"AAAA" + last[4:]), second])
-    late = joined(tmp_path / "data", old, snapshot)
+    late = joined_by_snapshot(tmp_path / "data", old, snapshot)
     assert of_changes(late) == [second]
     late.close()
 

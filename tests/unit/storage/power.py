@@ -7,6 +7,7 @@ syncs them by itself before it deletes the log whose content they took over.
 
 import contextlib
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -101,3 +102,14 @@ def flip_bit(path: Path, offset: int) -> None:
 def newest(folder: Path, pattern: str) -> Path:
     """The last file of a kind."""
     return max(folder.glob(pattern))
+
+
+Edit = Callable[[plyvel.DB], None]
+
+
+def put(key: bytes, value: bytes) -> Edit:
+    return lambda database: database.put(key, value)
+
+
+def removed(key: bytes) -> Edit:
+    return lambda database: database.delete(key)

@@ -1,7 +1,6 @@
 """A damaged chain is detected, and is rebuilt from the log once the operator removes it."""
 
 import shutil
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -10,7 +9,7 @@ import plyvel
 import pytest
 
 from tests.unit.storage.executing import Node
-from tests.unit.storage.power import PowerSupply, flip_bit, newest
+from tests.unit.storage.power import Edit, PowerSupply, flip_bit, newest, put, removed
 from tests.unit.storage.writing import create_log
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -107,23 +106,12 @@ def test_a_chain_ahead_of_its_log_is_found(folder: Path) -> None:
     assert "height 59 was executed" in refused(folder, "join anew")
 
 
-Edit = Callable[[plyvel.DB], None]
-
-
 def edited_header(**changes: Any) -> Edit:
     def edit(database: plyvel.DB) -> None:
         header = BlockHeader.decode(database.get(header_key(59)))
         database.put(header_key(59), replace(header, **changes).encode())
 
     return edit
-
-
-def put(key: bytes, value: bytes) -> Edit:
-    return lambda database: database.put(key, value)
-
-
-def removed(key: bytes) -> Edit:
-    return lambda database: database.delete(key)
 
 
 @pytest.mark.parametrize(

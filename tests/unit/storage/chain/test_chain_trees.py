@@ -10,6 +10,7 @@ import pytest
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import naive_state_root
 from tests.unit.storage.executing import Node
+from tests.unit.storage.power import Edit, put, removed
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.history_proof import verify_consistency, verify_inclusion
 from twinledger.ledger.trees.history_tree import SubtreeId
@@ -240,16 +241,6 @@ def test_proofs_of_old_heights_do_not_fill_the_cache(node: Node) -> None:
 
 
 # Damage: LevelDB finds the records whole, but they are not what was written.
-
-Edit = Callable[[plyvel.DB], None]
-
-
-def put(key: bytes, value: bytes) -> Edit:
-    return lambda database: database.put(key, value)
-
-
-def removed(key: bytes) -> Edit:
-    return lambda database: database.delete(key)
 
 
 ROOT_PAGE = PAGE_PREFIX + page_key(5, b"")

@@ -1,7 +1,7 @@
 """Twins as they were at every kept height, proven from the disk: whole, and leaf by leaf."""
 
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import plyvel
@@ -10,6 +10,7 @@ import pytest
 from tests.unit.execution.chain import UTILITY, Chain, MemoryState
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, delete, relate, set_, unrelate, update
+from tests.unit.storage.power import Edit, put, removed
 from tests.unit.storage.writing import chain as entries
 from tests.unit.storage.writing import persist
 from tests.unit.twins.naive import naive_leaves, naive_whole_root
@@ -267,19 +268,10 @@ def test_a_record_of_a_twins_tree_is_not_asked_for_as_a_leaf_of_the_state(ledger
             ledger.proofs().state(key, 1)
 
 
-Edit = Callable[[plyvel.DB], None]
 RECORD = b"property/a/reported/p7"
 
 
 PAGE = PAGE_PREFIX + page_key(2, b"", b"a")
-
-
-def put(key: bytes, value: bytes) -> Edit:
-    return lambda database: database.put(key, value)
-
-
-def removed(key: bytes) -> Edit:
-    return lambda database: database.delete(key)
 
 
 def other_value(database: plyvel.DB) -> None:

@@ -1,13 +1,12 @@
 """Any loss or change of acknowledged entries on the disk is detected at start."""
 
 import shutil
-from collections.abc import Callable
 from pathlib import Path
 
 import plyvel
 import pytest
 
-from tests.unit.storage.power import flip_bit, newest
+from tests.unit.storage.power import Edit, flip_bit, newest
 from tests.unit.storage.writing import append, create_log, open_log, persist, vote
 from twinledger.consensus import EntryKind, Index, Term, entry_hash, make_entry
 from twinledger.ledger.errors import Code, LedgerError
@@ -123,9 +122,6 @@ def test_a_marker_without_a_whole_slot_is_found(folder: Path) -> None:
 def test_a_lost_marker_is_found(folder: Path) -> None:
     (folder / "log.marker").unlink()
     assert "log.marker is missing" in refused(folder)
-
-
-Edit = Callable[[plyvel.DB], None]
 
 
 def changed_payload(database: plyvel.DB) -> None:
