@@ -11,15 +11,19 @@ from twinledger.cli.root import root
 from twinledger.devnet.layout import Layout, NodeEntry
 
 
-def run(*arguments: object) -> Result:
+def invoke(*arguments: object, text: str | None = None) -> Result:
+    """Runs a command, with `text` as its standard input."""
+    return CliRunner().invoke(root, [*map(str, arguments)], input=text, catch_exceptions=False)
+
+
+def run(*arguments: object, text: str | None = None) -> Result:
     """Runs a command with --json."""
-    words = [*map(str, arguments), "--json"]
-    return CliRunner().invoke(root, words, catch_exceptions=False)
+    return invoke(*arguments, "--json", text=text)
 
 
-def answer(*arguments: object) -> Any:
+def answer(*arguments: object, text: str | None = None) -> Any:
     """Returns the output of a command that must succeed."""
-    done = run(*arguments)
+    done = run(*arguments, text=text)
     assert done.exit_code == 0, done.stderr
     return json.loads(done.stdout)
 

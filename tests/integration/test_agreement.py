@@ -11,7 +11,7 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from tests.integration.accounts import one_leader, same_head
 from tests.integration.calling import calling_as
-from tests.integration.devnets import new_devnet
+from tests.integration.devnets import new_devnet, talking_to
 from tests.transport_keys import channel
 from twinledger.client import TransactionReceipt, connect
 from twinledger.client import operations as op
@@ -87,12 +87,7 @@ async def stop_and_start_all(devnet: Devnet, layout: Layout) -> None:
         assert view.status is not None
         # A new leader adds its no-op; the height never goes down.
         assert view.status.applied_height >= height
-        async with connect(
-            view.entry.client_address,
-            profile=layout.profile,
-            identity=layout.identity(),
-            discover=False,
-        ) as ledger:
+        async with talking_to(layout, view.entry.client_address) as ledger:
             await ledger.linearize()
             twin = await ledger.twins.get("kept-over-night")
             assert twin.version == 1
@@ -103,9 +98,7 @@ async def block_hashes(layout: Layout, height: int) -> list[set[bytes]]:
     """Returns the set of all nodes' header hashes at each height; it has one if they agree."""
     chains = []
     for address in layout.client_addresses:
-        async with connect(
-            address, profile=layout.profile, identity=layout.identity(), discover=False
-        ) as ledger:
+        async with talking_to(layout, address) as ledger:
             chains.append([block.header_hash async for block in ledger.blocks(0, height)])
     assert all(len(set(level)) == 1 for level in zip(*chains, strict=True))
     return [set(level) for level in zip(*chains, strict=True)]
@@ -148,11 +141,7 @@ def test_a_linearizable_height_covers_what_another_node_acknowledged(devnet):
     async def story() -> None:
         async with AsyncExitStack() as opened:
             writer, *readers = [
-                await opened.enter_async_context(
-                    connect(
-                        address, profile=layout.profile, identity=layout.identity(), discover=False
-                    )
-                )
+                await opened.enter_async_context(talking_to(layout, address))
                 for address in layout.client_addresses
             ]
             for number in range(10):

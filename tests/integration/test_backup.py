@@ -1,6 +1,5 @@
 """A backup taken while a running node receives writes is a valid chain."""
 
-import json
 import threading
 import time
 from collections.abc import Iterator
@@ -9,10 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
+from tests.integration.commands import answer
 from tests.integration.single_node import SingleNode
-from twinledger.cli.root import root
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
@@ -63,10 +61,7 @@ def reaches(node: SingleNode, height: int) -> None:
 
 def backed_up(node: SingleNode, out: Path) -> int:
     words = ["node", "backup", "--node", node.node_id, "--profile"]
-    arguments = [*words, str(node.folder / "profile.toml"), str(out), "--json"]
-    done = CliRunner().invoke(root, arguments)
-    assert done.exit_code == 0, done.output
-    return int(json.loads(done.stdout)["height"])
+    return int(answer(*words, node.folder / "profile.toml", out)["height"])
 
 
 def test_what_was_just_acknowledged_is_in_the_backup(node: SingleNode, tmp_path: Path) -> None:

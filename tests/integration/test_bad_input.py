@@ -12,7 +12,7 @@ from google.protobuf import message_factory
 from google.rpc import error_details_pb2
 
 from tests.integration.single_node import SingleNode, code_of, detail_of
-from tests.unit.ledger.wire import admit
+from tests.unit.ledger.wire import admit, retire, set_, update
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
@@ -36,9 +36,7 @@ from twinledger.v1.operation_pb2 import (
     Operation,
     PropertyChange,
     Relate,
-    RetireTwin,
     Unrelate,
-    UpdateTwin,
 )
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
@@ -75,22 +73,8 @@ def node(tmp_path_factory) -> Iterator[SingleNode]:
 
 
 def create(twin_id: str, **properties: CanonicalValue) -> Operation:
-    changes = [change(path, value) for path, value in properties.items()]
+    changes = [set_(path, value) for path, value in properties.items()]
     return Operation(create_twin=CreateTwin(twin_id=twin_id, changes=changes))
-
-
-def change(path: str, value: CanonicalValue) -> PropertyChange:
-    return PropertyChange(path=path, set=to_wire(value))
-
-
-def update(twin_id: str, *changes: PropertyChange, expected: int | None = None) -> Operation:
-    return Operation(
-        update_twin=UpdateTwin(twin_id=twin_id, changes=changes, expected_version=expected)
-    )
-
-
-def retire(twin_id: str) -> Operation:
-    return Operation(retire_twin=RetireTwin(twin_id=twin_id))
 
 
 def flow(value: value_pb2.Value) -> Operation:
@@ -99,15 +83,15 @@ def flow(value: value_pb2.Value) -> Operation:
 
 STRANGER = Signer(IdentityName("utility/stranger"), SigningKey.generate())
 OPERATIONS = {
-    "TWIN_NOT_FOUND": update("nobody", change("flow", 1)),
+    "TWIN_NOT_FOUND": update("nobody", set_("flow", 1)),
     "TWIN_EXISTS": create(TWIN),
-    "TWIN_RETIRED": update("retired", change("flow", 1)),
+    "TWIN_RETIRED": update("retired", set_("flow", 1)),
     "WRONG_TYPE": update(TWIN, PropertyChange(path="flow", increment=to_wire("much"))),
     "NOT_FINITE": flow(value_pb2.Value(double_value=math.nan)),
-    "PATH_TOO_DEEP": update(TWIN, change("/".join("abcdefghi"), 1)),
-    "BAD_PATH": update(TWIN, change("a//b", 1)),
+    "PATH_TOO_DEEP": update(TWIN, set_("/".join("abcdefghi"), 1)),
+    "BAD_PATH": update(TWIN, set_("a//b", 1)),
     "BAD_VALUE": flow(value_pb2.Value()),
-    "VERSION_MISMATCH": update(TWIN, change("flow", 1), expected=99),
+    "VERSION_MISMATCH": update(TWIN, set_("flow", 1), expected=99),
     "UNKNOWN_OPERATION": Operation(),
     "BAD_TWIN_ID": create("no spaces"),
     "RELATIONSHIP_NOT_FOUND": Operation(
@@ -126,7 +110,7 @@ def test_a_bad_operation_gets_its_own_code_and_changes_nothing(node, code):
 
 def test_operations_of_one_transaction_succeed_or_fail_together(node):
     before = twin(node)
-    raw = node.transaction(update(TWIN, change("flow", 5)), update("nobody", change("flow", 1)))
+    raw = node.transaction(update(TWIN, set_("flow", 5)), update("nobody", set_("flow", 1)))
     status = node.submit(raw)
     assert (status.receipt.outcome, status.receipt.code) == ("REJECTED", "TWIN_NOT_FOUND")
     assert status.receipt.failed_operation == 1
@@ -187,7 +171,7 @@ def test_garbage_as_a_transaction_is_refused(node):
 @pytest.mark.parametrize(("service", "method"), METHODS)
 def test_garbage_bytes_at_every_rpc_are_malformed(node, service, method):
     assert call_with(node, service, method, b"\xff\xff\xff garbage") == "MALFORMED"
-    assert node.outcome(node.transaction(update(TWIN, change("flow", 2)))) == "COMMITTED"
+    assert node.outcome(node.transaction(update(TWIN, set_("flow", 2)))) == "COMMITTED"
 
 
 @pytest.fixture(scope="module")

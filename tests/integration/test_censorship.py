@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import one_leader
+from tests.integration.devnets import talking_to
 from twinledger.client import LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -41,12 +42,8 @@ async def story(layout: Layout) -> None:
     sensors = layout.node("sensors-1")
     async with (
         connect(profile=layout.profile, identity=layout.identity("utility/admin")) as favoured,
-        connect(
-            sensors.client_address,
-            profile=layout.profile,
-            identity=layout.identity("sensors/admin"),
-            discover=False,
-            timeout_seconds=WITHIN_S,
+        talking_to(
+            layout, sensors.client_address, "sensors/admin", timeout_seconds=WITHIN_S
         ) as censored,
     ):
         deadline = time.monotonic() + WITHIN_S
@@ -78,11 +75,6 @@ async def make_leader(layout: Layout, name: str) -> None:
     while (leader := await one_leader(layout)) != name:
         assert time.monotonic() < deadline
         entry = layout.node(leader)
-        async with connect(
-            entry.client_address,
-            profile=layout.profile,
-            identity=layout.identity(f"{entry.member}/admin"),
-            discover=False,
-        ) as ledger:
+        async with talking_to(layout, entry.client_address, f"{entry.member}/admin") as ledger:
             with suppress(LedgerError):  # it may have lost leadership; then retry
                 await ledger.node(leader).transfer_leadership(name)

@@ -1,29 +1,25 @@
 """The command line against a real devnet, as a person would use it."""
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
-from click.testing import CliRunner, Result
 
-from twinledger.cli.root import root
+from tests.integration.commands import invoke
+from tests.unit.cli.conftest import Run, code_of, json_of
 from twinledger.client import Profile
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
-Run = Callable[..., Result]
 FOR_MAINTENANCE = ("--for", "member:maintenance")
 
 
 @pytest.fixture(scope="module")
 def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     folder = tmp_path_factory.mktemp("cli") / "D"
-    up = CliRunner().invoke(
-        root, ["devnet", "up", "--nodes", "3", "--dir", str(folder), "--detach"]
-    )
+    up = invoke("devnet", "up", "--nodes", "3", "--dir", str(folder), "--detach")
     assert up.exit_code == 0, up.output
     yield folder
     Devnet(Layout.load(folder)).down()
@@ -34,24 +30,7 @@ def run(devnet: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
     monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
     monkeypatch.setattr("twinledger.cli.content.warnings._LISTING_SECONDS", 120)
-
-    def run_here(*arguments: object, text: str | None = None) -> Result:
-        words = [str(each) for each in arguments]
-        return CliRunner().invoke(root, words, input=text, catch_exceptions=False)
-
-    return run_here
-
-
-def json_of(run: Run, *arguments: object, text: str | None = None) -> Any:
-    done = run(*arguments, "--json", text=text)
-    assert done.exit_code == 0, done.output
-    return json.loads(done.stdout)
-
-
-def code(run: Run, *arguments: object) -> str:
-    done = run(*arguments, "--json")
-    assert done.exit_code == 1, done.output
-    return str(json.loads(done.stderr)["code"])
+    return invoke
 
 
 def test_the_life_of_a_twin(run: Run) -> None:
@@ -87,18 +66,18 @@ def test_the_life_of_a_twin(run: Run) -> None:
 
 def test_every_mistake_has_its_code(run: Run) -> None:
     json_of(run, "twin", "create", "valve-1", "open=true")
-    assert code(run, "twin", "get", "nowhere") == "TWIN_NOT_FOUND"
-    assert code(run, "twin", "create", "valve-1") == "TWIN_EXISTS"
-    assert code(run, "twin", "create", "no spaces") == "BAD_TWIN_ID"
-    assert code(run, "twin", "set", "valve-1", "open=false", "--expected-version", "7") == (
+    assert code_of(run, "twin", "get", "nowhere") == "TWIN_NOT_FOUND"
+    assert code_of(run, "twin", "create", "valve-1") == "TWIN_EXISTS"
+    assert code_of(run, "twin", "create", "no spaces") == "BAD_TWIN_ID"
+    assert code_of(run, "twin", "set", "valve-1", "open=false", "--expected-version", "7") == (
         "VERSION_MISMATCH"
     )
-    assert code(run, "twin", "set", "valve-1", "a/b/c/d/e/f/g/h/i=1") == "PATH_TOO_DEEP"
-    assert code(run, "twin", "set", "valve-1", "--increment", "open=1") == "WRONG_TYPE"
-    assert code(run, "twin", "set", "valve-1", "x=NaN") == "NOT_FINITE"
-    assert code(run, "twin", "set", "valve-1", "--delete", "none") == "PROPERTY_NOT_FOUND"
-    assert code(run, "twin", "set", "valve-1", "x=1", "--as", "sensors/admin") == "ACCESS_DENIED"
-    assert code(run, "block", "get", "999999") == "BLOCK_NOT_FOUND"
+    assert code_of(run, "twin", "set", "valve-1", "a/b/c/d/e/f/g/h/i=1") == "PATH_TOO_DEEP"
+    assert code_of(run, "twin", "set", "valve-1", "--increment", "open=1") == "WRONG_TYPE"
+    assert code_of(run, "twin", "set", "valve-1", "x=NaN") == "NOT_FINITE"
+    assert code_of(run, "twin", "set", "valve-1", "--delete", "none") == "PROPERTY_NOT_FOUND"
+    assert code_of(run, "twin", "set", "valve-1", "x=1", "--as", "sensors/admin") == "ACCESS_DENIED"
+    assert code_of(run, "block", "get", "999999") == "BLOCK_NOT_FOUND"
 
 
 def test_an_identity_is_admitted_signs_and_is_revoked(run: Run, devnet: Path) -> None:
@@ -108,11 +87,11 @@ def test_an_identity_is_admitted_signs_and_is_revoked(run: Run, devnet: Path) ->
     json_of(run, "twin", "set", "meter-1", "flow=1.5", "--as", "utility/gateway")
     (flow,) = json_of(run, "twin", "get", "meter-1")["properties"]
     assert flow["origin"]["authors"] == ["utility/gateway"]
-    assert code(run, "twin", "create", "meter-2", "--as", "utility/gateway") == "ACCESS_DENIED"
+    assert code_of(run, "twin", "create", "meter-2", "--as", "utility/gateway") == "ACCESS_DENIED"
     json_of(run, "identity", "revoke", "utility/gateway")
     identities = json_of(run, "identity", "list", "--member", "utility")["identities"]
     assert {each["identity"]: each["revoked"] for each in identities}["utility/gateway"]
-    assert code(run, "twin", "set", "meter-1", "flow=2.0", "--as", "utility/gateway") == (
+    assert code_of(run, "twin", "set", "meter-1", "flow=2.0", "--as", "utility/gateway") == (
         "IDENTITY_REVOKED"
     )
 
@@ -178,7 +157,7 @@ def test_a_profile_does_what_a_devnet_does(
     monkeypatch.setenv("TWINLEDGER_PROFILE", str(profile))
     assert json_of(run, "twin", "create", "profiled-1")["outcome"] == "COMMITTED"
     profile.write_text(profile.read_text().replace(layout.chain_id.hex(), "00" * 32))
-    assert code(run, "twin", "get", "profiled-1") == "WRONG_CHAIN"
+    assert code_of(run, "twin", "get", "profiled-1") == "WRONG_CHAIN"
 
 
 def test_a_fresh_profile_names_a_key_only_for_its_owner(
@@ -212,7 +191,7 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
         ("set", "offer-1", "--increment", "terms/price=424242"),
         ("migrate", "offer-1", "dtmi:utility:Offer;1", "terms/price=secret-6"),
     ):
-        assert code(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "PATH_CONFLICT"}
+        assert code_of(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "PATH_CONFLICT"}
     line = '{"operation": "update", "twin": "offer-1", "set": {"terms/price": "secret-9"}}'
     for options in ((), ("--dry-run",), ("--receipt", devnet / "offer.proof")):
         assert "was not sent" in run("tx", "submit", "-", *options, text=line).stderr
@@ -232,7 +211,7 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
 
 def test_a_twin_is_created_with_private_values_or_not_at_all(run: Run) -> None:
     create = ("twin", "create", "patient-4", "pulse=secret-8")
-    assert code(run, *create, "--for", "member:nobody") == "BAD_READERS"
+    assert code_of(run, *create, "--for", "member:nobody") == "BAD_READERS"
     json_of(run, *create, *FOR_MAINTENANCE)
     assert json_of(run, "twin", "get", "patient-4")["reported"] == {"pulse": "secret-8"}
     assert "secret" not in run("twin", "history", "patient-4", "--as", "sensors/admin").output
@@ -246,7 +225,7 @@ def test_a_file_is_fetched_by_its_readers_and_replaces_nothing(run: Run, tmp_pat
         source.write_text(text)
         json_of(run, "twin", "attach", "site-1", source, *FOR_MAINTENANCE)
     fetch = ("twin", "fetch", "site-1", "plan.txt", "--out", folder, "--as")
-    assert code(run, *fetch, "sensors/admin") == "NOT_A_READER"
+    assert code_of(run, *fetch, "sensors/admin") == "NOT_A_READER"
     assert not any(folder.iterdir())
     assert "header" not in json_of(run, *fetch, "maintenance/admin")  # it holds the salt
     assert run(*fetch, "maintenance/admin", "--version", 2).exit_code == 2
@@ -276,7 +255,7 @@ def test_an_erasure_needs_a_yes_and_names_the_public_values_that_stay(run: Run) 
 def test_an_ambiguous_name_shares_nothing(run: Run) -> None:
     json_of(run, "twin", "create", "offer-2")
     json_of(run, "twin", "set", "offer-2", "price=1", "--desired", "price=2", *FOR_MAINTENANCE)
-    assert code(run, "twin", "share", "offer-2", "price", "member:sensors") == "BAD_REQUEST"
+    assert code_of(run, "twin", "share", "offer-2", "price", "member:sensors") == "BAD_REQUEST"
     json_of(run, "twin", "share", "offer-2", "reported/price", "member:sensors")
     twin = json_of(run, "twin", "get", "offer-2", "--as", "sensors/admin")
     assert (twin["reported"], twin["desired"]) == ({"price": 1}, {})
@@ -306,7 +285,7 @@ def test_a_device_writes_to_a_twin_that_it_may_not_read(run: Run) -> None:
     json_of(run, "access", "grant", "tank-9", "identity:sensors/meter", "write")
     json_of(run, "twin", "set", "tank-9", "level=1", *meter)
     json_of(run, "twin", "set", "tank-9", "price=2", "--for", "member:utility", *meter)
-    assert code(run, "twin", "get", "tank-9", *meter) == "TWIN_NOT_FOUND"
+    assert code_of(run, "twin", "get", "tank-9", *meter) == "TWIN_NOT_FOUND"
     planned = run("consortium", "plan", "remove", "utility", *meter).stderr
     assert ("ACCESS_DENIED" in planned, "tank-9" in planned) == (True, False)
     assert json_of(run, "twin", "get", "tank-9")["reported"] == {"level": 1, "price": 2}
@@ -322,6 +301,6 @@ def test_a_private_value_is_fitted_to_the_model_or_refused(run: Run, tmp_path: P
     json_of(run, "model", "add", tmp_path / "box.json")
     json_of(run, "twin", "create", "box-1", "--model", model["@id"])
     own = ("--for", "member:utility")
-    assert code(run, "twin", "set", "box-1", "count=many", *own) == "MODEL_VIOLATION"
+    assert code_of(run, "twin", "set", "box-1", "count=many", *own) == "MODEL_VIOLATION"
     json_of(run, "twin", "set", "box-1", "serial=4711", *own)
     assert json_of(run, "twin", "get", "box-1")["reported"] == {"serial": "4711"}

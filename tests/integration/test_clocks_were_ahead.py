@@ -8,6 +8,7 @@ import pytest
 
 from tests.integration import shifted_clock
 from tests.integration.accounts import POLL_S, WITHIN_S
+from tests.integration.devnets import talking_to
 from tests.unit.client import clock
 from tests.unit.ledger.refusals import only_refused
 from twinledger.client import Code, connect
@@ -27,12 +28,7 @@ async def learn(net: Devnet) -> None:
     while waiting:
         assert time.monotonic() < deadline
         with only_refused(Code.TOKEN_EXPIRED):
-            async with connect(
-                waiting[-1],
-                profile=net.layout.profile,
-                identity=net.layout.identity(),
-                discover=False,
-            ):
+            async with talking_to(net.layout, waiting[-1]):
                 waiting.pop()
         await asyncio.sleep(POLL_S)
 

@@ -6,13 +6,13 @@ import ssl
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
 
 from tests.integration import few_files_node
 from tests.integration.accounts import WITHIN_S, one_leader, same_head
-from twinledger.client import Ledger, connect
+from tests.integration.devnets import talking_to
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -88,33 +88,21 @@ def test_unauthenticated_callers_at_both_ports_keep_neither_clients_nor_peers_ou
 
 async def write_and_read(layout: Layout, node: NodeEntry) -> None:
     """Writes and reads as a new client that knows only this node."""
-    async with talking_to(layout, node) as ledger:
+    async with talking_to(layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         twin_id = f"crowded-{uuid4().hex}"
         await ledger.submit(op.create_twin(twin_id))
         assert (await ledger.twins.get(twin_id)).id == twin_id
 
 
 async def warnings_of(layout: Layout, node: NodeEntry) -> str:
-    async with talking_to(layout, node) as ledger:
+    async with talking_to(layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         return "".join((await ledger.status()).warnings)
-
-
-def talking_to(layout: Layout, node: NodeEntry) -> AbstractAsyncContextManager[Ledger]:
-    """Returns a client that knows only one node."""
-    who = layout.identity()
-    return connect(
-        node.client_address,
-        profile=layout.profile,
-        identity=who,
-        discover=False,
-        timeout_seconds=WITHIN_S,
-    )
 
 
 async def until_connected(layout: Layout, to: NodeEntry, node: NodeEntry) -> None:
     """Waits until a node has a stream to another."""
     deadline = time.monotonic() + WITHIN_S
-    async with talking_to(layout, node) as ledger:
+    async with talking_to(layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         while to.name not in [p.node_id for p in (await ledger.status()).peers if p.connected]:
             assert time.monotonic() < deadline, f"{node.name} does not get through to {to.name}"
             await asyncio.sleep(0.1)

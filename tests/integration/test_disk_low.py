@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import WITHIN_S, one_leader, same_head
+from tests.integration.devnets import talking_to
 from tests.integration.single_node import SingleNode
 from twinledger.client import Code, LedgerError, connect
 from twinledger.client import operations as op
@@ -100,12 +101,7 @@ async def fill_and_free(devnet: Devnet, layout: Layout, disks: Mapping[str, Path
     disk = disks[victim.name]
     others = [n.client_address for n in layout.nodes if n is not victim]
     async with (
-        connect(
-            victim.client_address,
-            profile=layout.profile,
-            identity=layout.identity(),
-            discover=False,
-        ) as here,
+        talking_to(layout, victim.client_address) as here,
         connect(
             others,
             profile=layout.profile,

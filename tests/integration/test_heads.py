@@ -17,7 +17,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.integration.devnets import new_devnet
+from tests.integration.devnets import new_devnet, talking_to, until_stopped
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.records.chain import NodeStatus
@@ -117,9 +117,7 @@ async def check_certificates(layout: Layout) -> None:
         assert view.status.evidence_count == 0
         assert not view.status.warnings
         address = view.entry.client_address
-        async with connect(
-            address, profile=layout.profile, identity=layout.identity(), discover=False
-        ) as ledger:
+        async with talking_to(layout, address) as ledger:
             head = await ledger.head()
         certificate = check_certificate(head.certificate, witnesses, origin)
         assert certificate.checkpoint.height == head.certified_height == head.height
@@ -188,7 +186,7 @@ async def alter_a_value(devnet: Devnet, layout: Layout) -> None:
         await one_leader(layout)
         increment = op.increment_property("count", 1)
         receipt = await ledger.submit(op.update_twin("pump-7", [increment]), certified=True)
-        await stopped(devnet, victim)
+        await until_stopped(devnet, victim)
         last_exit = DataFolder.last_exit(layout.node_folder(victim) / "data")
         assert last_exit is not None
         assert (last_exit.code, last_exit.exit_code) == ("DIVERGED", 65)
@@ -207,13 +205,6 @@ def flip(layout: Layout, victim: NodeEntry) -> None:
     assert record["value"] == 41
     store.put(key, encode(record | {"value": 7}))
     store.close()
-
-
-async def stopped(devnet: Devnet, victim: NodeEntry) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while devnet.process(victim).pid is not None:
-        assert time.monotonic() < deadline, "the altered node goes on"
-        await asyncio.sleep(0.05)
 
 
 def test_a_node_that_missed_many_changes_of_the_witnesses_is_soon_certified_again(devnet):

@@ -4,13 +4,11 @@ At the end `twinledger verify` proves every change of the witnesses from genesis
 """
 
 import asyncio
-import json
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
 from tests.integration.accounts import (
     POLL_S,
@@ -21,9 +19,9 @@ from tests.integration.accounts import (
     load,
     same_head,
 )
+from tests.integration.commands import answer
 from tests.integration.membership import SLOW_TICKS, WITHIN_S, Membership
 from tests.lengths import endurance
-from twinledger.cli.root import root
 from twinledger.client import connect, proofs
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -69,10 +67,8 @@ async def _tell(running: list[Devnet], story: Story, think_s: float) -> None:
     assert 0 < len(Bundle.decode(proof.raw).changes) <= changes
     file = layout.path / "head.proof"
     file.write_bytes(proof.raw)
-    asked = ["verify", str(file), "--chain-id", layout.chain_id.hex(), "--json"]
-    verified = CliRunner().invoke(root, asked)
-    assert verified.exit_code == 0, verified.output
-    assert json.loads(verified.output)["witnesses"] == len(layout.nodes)
+    verified = answer("verify", file, "--chain-id", layout.chain_id.hex())
+    assert verified["witnesses"] == len(layout.nodes)
 
 
 async def kill_and_restart(membership: Membership, *, leader: bool) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import WITHIN_S, same_head
+from tests.integration.devnets import talking_to
 from tests.integration.pages import (
     COMMANDS,
     DOCS,
@@ -225,9 +226,7 @@ async def certify(layout: Layout, twin_id: str) -> None:
 
 async def convicted_at(layout: Layout, address: str) -> None:
     deadline = time.monotonic() + WITHIN_S
-    async with connect(
-        address, profile=layout.profile, identity=layout.identity(), discover=False
-    ) as ledger:
+    async with talking_to(layout, address) as ledger:
         while not await ledger.evidence():
             assert time.monotonic() < deadline, f"{address} never has the evidence"
             await asyncio.sleep(0.1)

@@ -28,6 +28,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
+from tests.integration.devnets import talking_to
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
@@ -218,12 +219,7 @@ async def ask_a_minority(world: World) -> None:
     (own,) = (e for e in endpoints_of(layout.profile) if e.address == leader.client_address)
     links.isolate(leader.name)
     try:
-        async with connect(
-            leader.client_address,
-            profile=layout.profile,
-            identity=layout.identity(),
-            discover=False,
-        ) as alone:
+        async with talking_to(layout, leader.client_address) as alone:
             with pytest.raises(LedgerError) as unknown:
                 await alone.submit(op.create_twin("never-alone"), timeout_seconds=1.5)
             assert unknown.value.code == "OUTCOME_UNKNOWN"

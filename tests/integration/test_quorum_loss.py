@@ -6,14 +6,13 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import pytest
-from click.testing import CliRunner, Result
 
+from tests.integration.commands import answer, refusal, run
 from tests.integration.single_node import free_address
 from tests.user import until
-from twinledger.cli.root import root
 from twinledger.client import Profile
 from twinledger.client.proofs import TrustedHead
 from twinledger.devnet.process import PROGRAM, NodeProcess
@@ -24,31 +23,14 @@ BRINGING: Final = MEMBERS[:3]
 WITHIN_S: Final = 90.0
 
 
-def attempt(*arguments: object, text: str | None = None) -> Result:
-    """Runs a command in this process."""
-    return CliRunner().invoke(root, [*map(str, arguments), "--json"], input=text)
-
-
-def run(*arguments: object, text: str | None = None) -> Any:
-    done = attempt(*arguments, text=text)
-    assert done.exit_code == 0, done.stderr
-    return json.loads(done.stdout)
-
-
-def refusal(*arguments: object) -> str:
-    done = attempt(*arguments)
-    assert done.exit_code == 1, done.output
-    return str(json.loads(done.stderr)["code"])
-
-
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Path]:
     folder = tmp_path / "D"
-    run("devnet", "up", "--nodes", 4, "--dir", folder, "--detach")
+    answer("devnet", "up", "--nodes", 4, "--dir", folder, "--detach")
     try:
         yield folder
     finally:
-        run("devnet", "down", "--dir", folder)
+        answer("devnet", "down", "--dir", folder)
 
 
 @pytest.fixture
@@ -71,16 +53,16 @@ def updates(first: int, count: int) -> str:
 
 
 def receipt(value: int, out: Path, *where: object) -> None:
-    run("tx", "submit", "-", "--receipt", out, *where, text=updates(value, 1))
+    answer("tx", "submit", "-", "--receipt", out, *where, text=updates(value, 1))
 
 
 def versions(*where: object) -> list[int]:
-    return [update["version"] for update in run("twin", "history", "pump-7", *where)["updates"]]
+    return [update["version"] for update in answer("twin", "history", "pump-7", *where)["updates"]]
 
 
 def certified(config: Path, *where: object) -> int:
     """Returns a node's certified height."""
-    return int(run("node", "status", "--config", config, *where)["certified_height"])
+    return int(answer("node", "status", "--config", config, *where)["certified_height"])
 
 
 def until_all_agree(profile: Path, folder: Path, members: tuple[str, ...] = BRINGING) -> None:
@@ -88,9 +70,7 @@ def until_all_agree(profile: Path, folder: Path, members: tuple[str, ...] = BRIN
     deadline = time.monotonic() + WITHIN_S
     while True:
         results = [
-            attempt(
-                "node", "status", "--config", folder / member / "node.toml", "--profile", profile
-            )
+            run("node", "status", "--config", folder / member / "node.toml", "--profile", profile)
             for member in members
         ]
         statuses = [json.loads(each.stdout) for each in results if each.exit_code == 0]
@@ -131,7 +111,7 @@ def has_read(profile: Path, devnet: Path) -> Path:
     """Creates the profile of a client that has read once, with its trusted head beside it."""
     key = devnet / "keys" / "utility.admin.key"
     replace(Profile.load(devnet / "profile.toml"), key=key).save(profile)
-    run("twin", "get", "pump-7", "--profile", profile)
+    answer("twin", "get", "pump-7", "--profile", profile)
     return profile
 
 
@@ -149,30 +129,30 @@ def readers_go_on(loss: Loss, recovery: Path, chain: str, key: Path) -> None:
     """Checks that a reader up to the fork follows, and one beyond it is notified with a proof."""
     for profile in (loss.reader_before, loss.reader_after):
         profile.unlink()
-        run("consortium", "recover", "profile", recovery, "--out", profile, "--key", key)
+        answer("consortium", "recover", "profile", recovery, "--out", profile, "--key", key)
     read = ("twin", "get", "pump-7", "--profile")
-    assert run(*read, loss.reader_before)["version"] == 43
+    assert answer(*read, loss.reader_before)["version"] == 43
     assert refusal(*read, loss.reader_after) == "PROOF_TRUNCATED"
     kept = kept_by(loss.reader_after)
     verify = ("verify", kept, "--chain-id", chain, "--recovery", recovery)
     assert refusal(*verify) == "PROOF_TRUNCATED"
     kept.unlink()
-    assert run(*read, loss.reader_after)["version"] == 43
+    assert answer(*read, loss.reader_after)["version"] == 43
 
 
 def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
     """Kills nodes one after the other under load, and destroys three of them."""
     where, survivor = ("--devnet", devnet), devnet / "nodes" / "utility-1"
-    run("twin", "create", "pump-7", "flow=0.0", *where)
-    run("devnet", "kill", "sensors-1", "--dir", devnet)
+    answer("twin", "create", "pump-7", "flow=0.0", *where)
+    answer("devnet", "kill", "sensors-1", "--dir", devnet)
     behind = shutil.copytree(devnet / "nodes" / "sensors-1" / "data", tmp_path / "behind")
-    run("devnet", "restart", "sensors-1", "--dir", devnet)
-    loaded = attempt("tx", "submit", "-", "--in-order", *where, text=updates(1, 40))
+    answer("devnet", "restart", "sensors-1", "--dir", devnet)
+    loaded = run("tx", "submit", "-", "--in-order", *where, text=updates(1, 40))
     assert loaded.exit_code == 0, loaded.stderr
     early, late = tmp_path / "early.proof", tmp_path / "late.proof"
     receipt(100, early, *where)
     reader_before = has_read(tmp_path / "before.toml", devnet)
-    held = max(run("verify", early, "--chain-id", chain)["height"], height_of(reader_before))
+    held = max(answer("verify", early, "--chain-id", chain)["height"], height_of(reader_before))
     until(lambda: certified(survivor / "node.toml", *where) >= held, "its certificate")
     # Stopped, not killed: certificates are written a moment later, and a crash may lose the newest.
     process = NodeProcess(survivor)
@@ -181,14 +161,14 @@ def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
     receipt(101, late, *where)
     reader_after = has_read(tmp_path / "after.toml", devnet)
     for node in ("maintenance-1", "sensors-1", "regulator-1"):
-        run("devnet", "kill", node, "--dir", devnet)
+        answer("devnet", "kill", node, "--dir", devnet)
         shutil.rmtree(devnet / "nodes" / node)
     return Loss(survivor, behind, held, early, late, reader_before, reader_after)
 
 
 def make_join(member: str, keys: Path, tmp_path: Path) -> Path:
     """Returns the join file of a member's fresh node, signed by its existing admin."""
-    run(
+    answer(
         *("consortium", "join", "init", tmp_path / member),
         *("--member", member, "--node", f"{member}-2"),
         *("--key", keys / f"{member}.admin.key"),
@@ -201,12 +181,12 @@ def drafted(loss: Loss, keys: Path, tmp_path: Path) -> Path:
     """Returns the unsigned recovery, with the survivor's statement and the fresh nodes."""
     statement, recovery = tmp_path / "utility-1.statement", tmp_path / "recovery.json"
     config = ("--config", loss.survivor / "node.toml")
-    output = run("consortium", "recover", "statement", *config, "--out", statement)
+    output = answer("consortium", "recover", "statement", *config, "--out", statement)
     assert output["certified"]["size"] > loss.held
     joins: list[object] = []
     for member in BRINGING:
         joins += ["--join", make_join(member, keys, tmp_path)]
-    run("consortium", "recover", "draft", recovery, *config, "--statement", statement, *joins)
+    answer("consortium", "recover", "draft", recovery, *config, "--statement", statement, *joins)
     return recovery
 
 
@@ -216,16 +196,16 @@ def sign_and_apply(loss: Loss, recovery: Path, devnet: Path, tmp_path: Path) -> 
     own = ("--dir", tmp_path / "utility", "--data", loss.survivor / "data")
     sign = ("consortium", "recover", "sign", recovery, "--key")
     for member in MEMBERS[:2]:
-        run(*sign, devnet / "keys" / f"{member}.admin.key")
+        answer(*sign, devnet / "keys" / f"{member}.admin.key")
     assert refusal(*apply, *own) == "RECOVERY_QUORUM"
-    signed = run(*sign, devnet / "keys" / "sensors.admin.key")
+    signed = answer(*sign, devnet / "keys" / "sensors.admin.key")
     assert signed["signatures_missing"] == 0
     assert refusal(*sign, devnet / "keys" / "regulator.admin.key") == "RECOVERY_SEALED"
     fork = int(signed["fork"]["height"])
-    assert run(*apply, *own)["log_height"] == fork + 1
-    behind = run(*apply, "--dir", tmp_path / "sensors", "--data", loss.behind)
+    assert answer(*apply, *own)["log_height"] == fork + 1
+    behind = answer(*apply, "--dir", tmp_path / "sensors", "--data", loss.behind)
     assert 0 < behind["log_height"] < fork
-    assert run(*apply, "--dir", tmp_path / "maintenance")["log_height"] == 0
+    assert answer(*apply, "--dir", tmp_path / "maintenance")["log_height"] == 0
     return fork
 
 
@@ -234,21 +214,21 @@ def bring_later(process: NodeProcess, devnet: Path, tmp_path: Path, recovery: Pa
     join_file = make_join("regulator", devnet / "keys", tmp_path)
     key = devnet / "keys" / "regulator.admin.key"
     own = tmp_path / "regulator.toml"
-    run("consortium", "recover", "profile", recovery, "--out", own, "--key", key)
+    answer("consortium", "recover", "profile", recovery, "--out", own, "--key", key)
     brought = ("consortium", "bring-node", join_file, "--profile")
     others = tmp_path / "profile.toml"
     assert refusal(*brought, others) == "ACCESS_DENIED"  # its key is another member's
-    run(*brought, own)
+    answer(*brought, own)
     assert refusal(*brought, own) == "SEAT_TAKEN"
-    run("consortium", "profile", "--out", tmp_path / "peers.toml", "--profile", own)
+    answer("consortium", "profile", "--out", tmp_path / "peers.toml", "--profile", own)
     made = ("node", "init", "--id", "regulator-2", "--genesis", devnet / "genesis.json")
-    run(*made, "--dir", tmp_path / "regulator", "--join", join_file)
+    answer(*made, "--dir", tmp_path / "regulator", "--join", join_file)
     process.start((*PROGRAM, "--peers", str(tmp_path / "peers.toml")))
 
 
 def votes(profile: Path) -> list[bool]:
     """Returns whether each member's node votes."""
-    output = run("consortium", "show", "--profile", profile)
+    output = answer("consortium", "show", "--profile", profile)
     return [node["voter"] for member in output["members"] for node in member["nodes"]]
 
 
@@ -263,7 +243,7 @@ def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(
         fresh[member].start()
     profile, later = tmp_path / "profile.toml", tmp_path / "later.proof"
     key = devnet / "keys" / "utility.admin.key"
-    run("consortium", "recover", "profile", recovery, "--out", profile, "--key", key)
+    answer("consortium", "recover", "profile", recovery, "--out", profile, "--key", key)
     new = ("--profile", profile)
     receipt(200, later, *new)
     until_all_agree(profile, tmp_path)
@@ -271,10 +251,10 @@ def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(
     readers_go_on(loss, recovery, chain, key)
 
     verify = ("--chain-id", chain, "--recovery", recovery)
-    assert run("verify", loss.early, *verify)["proven"] is True
-    assert run("verify", loss.late, "--chain-id", chain)["proven"] is True
+    assert answer("verify", loss.early, *verify)["proven"] is True
+    assert answer("verify", loss.late, "--chain-id", chain)["proven"] is True
     assert refusal("verify", loss.late, *verify) == "PROOF_TRUNCATED"
-    proven = run("verify", later, *verify)
+    proven = answer("verify", later, *verify)
     assert proven["head"]["origin"] == f"twinledger/{chain}/epoch-1"
     assert proven["height"] > fork + 1
 
@@ -283,8 +263,8 @@ def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(
 
     # A crash in the new epoch is like any other.
     fresh["utility"].kill()
-    run("twin", "set", "pump-7", "flow=201.0", *new)
+    answer("twin", "set", "pump-7", "flow=201.0", *new)
     fresh["utility"].start()
     until_all_agree(profile, tmp_path, MEMBERS)
-    status = run("node", "status", "--config", fresh["utility"].config, *new)
+    status = answer("node", "status", "--config", fresh["utility"].config, *new)
     assert [warning for warning in status["warnings"] if "signs no heads" in warning] == []

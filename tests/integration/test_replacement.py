@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import Accounts, check_counters, check_node, load, same_head
-from tests.integration.devnets import running_devnet
+from tests.integration.devnets import running_devnet, until_executed
 from tests.integration.pages import OPERATIONS, Terminal, blocks_of, terminal_in
 from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
@@ -62,7 +62,7 @@ async def story(devnet: Devnet, terminal: Terminal) -> None:
         others = replace(layout, nodes=tuple(n for n in layout.nodes if n != lost))
         height = await same_head(others)
         address = await address_of(ledger, layout)
-        await reached(layout, address, height)
+        await until_executed(layout, address, height, WITHIN_S)
         for each in (*others.client_addresses, address):
             await check_node(layout, each, accounts, height)
         await check_counters(ledger, accounts, CALLS)
@@ -89,18 +89,3 @@ async def address_of(ledger: Ledger, layout: Layout) -> str:
     layout.profile.with_nodes(now.trusted_nodes, now.height).save(profile_path(layout.path))
     (record,) = (n for _, n in now.consortium.nodes if n.node_id == NEW)
     return record.client_address
-
-
-async def reached(layout: Layout, address: str, height: int) -> None:
-    """Waits until the node at an address has executed a height."""
-    deadline = time.monotonic() + WITHIN_S
-    async with connect(
-        address,
-        profile=layout.profile,
-        identity=layout.identity(),
-        discover=False,
-        timeout_seconds=WITHIN_S,
-    ) as ledger:
-        while (await ledger.status(timeout_seconds=WITHIN_S)).applied_height < height:
-            assert time.monotonic() < deadline
-            await asyncio.sleep(0.1)

@@ -11,7 +11,7 @@ import pytest
 
 from tests.integration.accounts import WITHIN_S, same_head
 from tests.integration.commands import answer
-from tests.integration.devnets import new_devnet
+from tests.integration.devnets import new_devnet, until_executed
 from tests.strange_certificates import of_version_1, of_version_5
 from tests.transport_keys import credential
 from tests.unit.ledger.refusals import refused
@@ -168,7 +168,7 @@ async def come_back(devnet: Devnet, layout: Layout) -> None:
     nowhere = asyncio.subprocess.DEVNULL
     returned = await asyncio.create_subprocess_exec(*command, *fresh, stderr=nowhere)
     try:
-        await until_it_has_executed(layout, away, layout.profile.height)
+        await until_executed(layout, away.client_address, layout.profile.height)
     finally:
         returned.terminate()
         await returned.wait()
@@ -182,20 +182,6 @@ async def until_its_log_says(layout: Layout, node: NodeEntry, text: str, after: 
     while text.encode() not in log.read_bytes()[after:]:
         assert time.monotonic() < deadline, f"{node.name} never says {text}"
         await asyncio.sleep(0.1)
-
-
-async def until_it_has_executed(layout: Layout, node: NodeEntry, height: int) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    async with connect(
-        node.client_address,
-        profile=layout.profile,
-        identity=layout.identity(),
-        discover=False,
-        timeout_seconds=WITHIN_S,
-    ) as ledger:
-        while (await ledger.status()).applied_height < height:
-            assert time.monotonic() < deadline, f"{node.name} does not reach {height}"
-            await asyncio.sleep(0.1)
 
 
 def test_one_command_changes_when_a_certificate_expires(devnet):

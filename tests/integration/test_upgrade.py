@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import Accounts, check_node, load, same_head
-from tests.integration.devnets import running_devnet
+from tests.integration.devnets import running_devnet, talking_to, until_stopped
 from tests.integration.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -51,7 +51,7 @@ async def story(devnet: Devnet, layout: Layout) -> None:
         begins = (await ledger.head()).height + 60
         await Membership(devnet, ledger).decide(ChangeProtocol(2, begins))
         async with load(ledger, accounts, CALLS, "later-"):
-            await stopped(devnet, late)
+            await until_stopped(devnet, late)
             await until(ledger, begins)
         last = DataFolder.last_exit(layout.node_folder(late) / "data")
         assert last is not None
@@ -75,13 +75,7 @@ async def start_newer(devnet: Devnet, node: NodeEntry) -> None:
     process.ask_to_stop()
     await asyncio.to_thread(process.end, time.monotonic() + 60)
     process.start(NEWER)
-    async with connect(
-        node.client_address,
-        profile=devnet.layout.profile,
-        identity=devnet.layout.identity(),
-        discover=False,
-        timeout_seconds=WITHIN_S,
-    ) as ledger:
+    async with talking_to(devnet.layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         await ledger.status()
 
 
@@ -90,11 +84,4 @@ async def until(ledger: Ledger, height: int) -> None:
     deadline = time.monotonic() + WITHIN_S
     while (await ledger.head()).height < height:
         assert time.monotonic() < deadline
-        await asyncio.sleep(0.1)
-
-
-async def stopped(devnet: Devnet, node: NodeEntry) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while devnet.process(node).pid is not None:
-        assert time.monotonic() < deadline, f"{node.name} goes on"
         await asyncio.sleep(0.1)

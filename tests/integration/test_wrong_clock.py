@@ -9,6 +9,7 @@ import pytest
 
 from tests.integration import shifted_clock
 from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
+from tests.integration.devnets import talking_to
 from twinledger.client import LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -36,13 +37,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
 
 async def write_and_read(layout: Layout, node: NodeEntry, twin_id: str) -> int:
     """Creates a twin and reads it at one node, and returns the block time of its creation."""
-    async with connect(
-        node.client_address,
-        profile=layout.profile,
-        identity=layout.identity(),
-        discover=False,
-        timeout_seconds=WITHIN_S,
-    ) as ledger:
+    async with talking_to(layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         await ledger.submit(op.create_twin(twin_id))
         assert (await ledger.twins.get(twin_id)).id == twin_id
         return (await ledger.status()).block_time_us

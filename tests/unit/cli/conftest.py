@@ -1,13 +1,15 @@
 """A fake node, a profile that names it, and a way to run the command line against it."""
 
+import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
+from tests.integration.commands import invoke
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.root import root
 from twinledger.client import Identity
 
 Run = Callable[..., Result]
@@ -37,13 +39,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
     """Runs `twinledger ARGUMENTS` with nothing in the environment."""
     monkeypatch.delenv("TWINLEDGER_DEVNET", raising=False)
     monkeypatch.delenv("TWINLEDGER_PROFILE", raising=False)
-
-    def run_in_process(*arguments: object, text: str | None = None) -> Result:
-        return CliRunner().invoke(
-            root, [str(each) for each in arguments], input=text, catch_exceptions=False
-        )
-
-    return run_in_process
+    return invoke
 
 
 @pytest.fixture
@@ -55,3 +51,17 @@ def talk(run: Run, profile: Path) -> Run:
         return run(*arguments, "--profile", profile, *word, text=text)
 
     return run_with_profile
+
+
+def json_of(run: Run, *arguments: object, text: str | None = None) -> Any:
+    """Returns the output of a command that must succeed."""
+    done = run(*arguments, "--json", text=text)
+    assert done.exit_code == 0, done.output
+    return json.loads(done.stdout)
+
+
+def code_of(run: Run, *arguments: object) -> str:
+    """Returns the error code of a command that must fail."""
+    done = run(*arguments, "--json")
+    assert done.exit_code == 1, done.output
+    return str(json.loads(done.stderr)["code"])

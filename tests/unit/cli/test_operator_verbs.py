@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.cli.conftest import Run
+from tests.unit.cli.conftest import Run, json_of
 from tests.unit.cli.test_twin import sent
 from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
@@ -152,19 +152,13 @@ def test_running_with_an_invalid_configuration_exits_with_78(run: Run, tmp_path:
     assert run("node", "run", "--config", tmp_path / "nowhere.toml").exit_code == 78
 
 
-def _json(talk: Run, *arguments: object) -> Any:
-    done = talk(*arguments, "--json")
-    assert done.exit_code == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def test_identities_are_admitted_and_revoked(talk: Run, tmp_path: Path) -> None:
     key = tmp_path / "new.key"
-    printed = _json(talk, "identity", "add", "utility/new", "--role", "device", "--out", key)
+    printed = json_of(talk, "identity", "add", "utility/new", "--role", "device", "--out", key)
     assert printed["outcome"] == "COMMITTED"
     assert Identity.load(key).name == "utility/new"
-    assert _json(talk, "identity", "revoke", "utility/new")["outcome"] == "COMMITTED"
-    assert _json(talk, "identity", "list") == {"identities": []}
+    assert json_of(talk, "identity", "revoke", "utility/new")["outcome"] == "COMMITTED"
+    assert json_of(talk, "identity", "list") == {"identities": []}
 
 
 @pytest.mark.parametrize(
@@ -185,7 +179,7 @@ def test_the_identity_list_says_whether_each_may_sign_now_and_until_when(
     done = talk("identity", "list")
     _, line = done.stdout.splitlines()
     assert re.split(r"  +", line) == ["utility/a", "device", *displayed, key.hex()]
-    (printed,) = _json(talk, "identity", "list")["identities"]
+    (printed,) = json_of(talk, "identity", "list")["identities"]
     assert fields.items() <= printed.items()
 
 
@@ -194,7 +188,7 @@ def test_an_identitys_validity_may_be_given_in_human_readable_form(
 ) -> None:
     between = ("--valid-from", "1970-01-01T00:00:01Z", "--valid-until", "9000000000000000")
     key = tmp_path / "new.key"
-    _json(talk, "identity", "add", "utility/new", "--role", "device", "--out", key, *between)
+    json_of(talk, "identity", "add", "utility/new", "--role", "device", "--out", key, *between)
     admitted = sent(node).admit_identity
     assert (admitted.valid_from_us, admitted.valid_until_us) == (1_000_000, 9_000_000_000_000_000)
 
@@ -262,11 +256,11 @@ def test_an_identity_needs_a_key(talk: Run) -> None:
 
 def test_blocks_are_shown(talk: Run) -> None:
     talk("twin", "set", "pump-7", "flow=13.0")
-    printed = _json(talk, "block", "get", "1")
+    printed = json_of(talk, "block", "get", "1")
     assert printed["transactions"][0]["outcome"] == "COMMITTED"
     assert printed["transactions"][0]["operations"][0]["twin"] == "pump-7"
     assert "flow=13.0" in talk("block", "get", "1").stdout
-    assert _json(talk, "block", "get", "0")["transactions"] == []
+    assert json_of(talk, "block", "get", "0")["transactions"] == []
 
 
 def test_an_invalid_block_is_refused(talk: Run) -> None:
@@ -276,7 +270,7 @@ def test_an_invalid_block_is_refused(talk: Run) -> None:
 
 
 def test_the_consortium_is_shown(talk: Run, node: FakeNode) -> None:
-    printed = _json(talk, "consortium", "show")
+    printed = json_of(talk, "consortium", "show")
     assert printed["members"][0]["nodes"][0]["client_address"] == node.address
     displayed = talk("consortium", "show").stdout
     assert node.address in displayed

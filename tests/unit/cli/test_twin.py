@@ -1,11 +1,10 @@
 """The `twin` commands: what they send and what they print."""
 
 import json
-from typing import Any
 
 import pytest
 
-from tests.unit.cli.conftest import Run
+from tests.unit.cli.conftest import Run, json_of
 from tests.unit.client.fake_node import FakeNode
 from twinledger.client import Operation, Timestamp, Value, operations
 from twinledger.ledger.transaction import operation_messages
@@ -115,21 +114,19 @@ def test_a_receipt_is_printed(talk: Run) -> None:
     assert "version 2" in talk("twin", "set", "pump-7", "flow=13.0").stdout
 
 
-def _json(talk: Run, *arguments: str) -> Any:
-    done = talk(*arguments, "--json")
-    assert done.exit_code == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def test_twins_are_read(talk: Run) -> None:
     talk("twin", "set", "pump-7", "flow=13.0")
     talk("twin", "set", "pump-7", "flow=13")
-    assert _json(talk, "twin", "get", "pump-7")["version"] == 2
-    assert [t["id"] for t in _json(talk, "twin", "list")["twins"]] == ["twin-1", "twin-2", "twin-3"]
-    history = _json(talk, "twin", "history", "pump-7")
+    assert json_of(talk, "twin", "get", "pump-7")["version"] == 2
+    assert [t["id"] for t in json_of(talk, "twin", "list")["twins"]] == [
+        "twin-1",
+        "twin-2",
+        "twin-3",
+    ]
+    history = json_of(talk, "twin", "history", "pump-7")
     values = [update["operation"]["changes"][0]["set"] for update in history["updates"]]
     assert [type(value) for value in values] == [float, int]
-    trace = _json(talk, "twin", "trace", "pump-7")
+    trace = json_of(talk, "twin", "trace", "pump-7")
     assert trace["relationships"] == [{"source": "pump-7", "name": "feeds", "target": "tank-1"}]
 
 

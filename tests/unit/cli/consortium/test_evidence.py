@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
+from tests.unit.cli.conftest import Run, code_of
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode
 from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
@@ -26,9 +26,7 @@ def listed(evidence: Evidence, height: int | None = None) -> pb.Evidence:
 
 
 def refused_with(talk: Run, *arguments: object) -> str:
-    done = talk("consortium", "evidence", *arguments, "--json")
-    assert done.exit_code == 1
-    return str(json.loads(done.stderr)["code"])
+    return code_of(talk, "consortium", "evidence", *arguments)
 
 
 def submitted(node: FakeNode) -> bytes:

@@ -1,14 +1,12 @@
 """`genesis` and `consortium join`: from nothing to a file that every founder signed."""
 
-import json
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from tests.strange_certificates import of_version_1
-from tests.unit.cli.conftest import Run
+from tests.unit.cli.conftest import Run, code_of, json_of
 from tests.unit.cli.test_operator_verbs import join
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
@@ -18,42 +16,28 @@ from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import Purpose
 
 
-def json_output(run: Run, *arguments: object) -> Any:
-    done = run(*arguments, "--json")
-    assert done.exit_code == 0, done.output
-    return json.loads(done.stdout)
-
-
-def refused(run: Run, *arguments: object) -> str:
-    done = run(*arguments, "--json")
-    assert done.exit_code == 1, done.output
-    return str(json.loads(done.stderr)["code"])
-
-
 def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "genesis.json"
     for port, member in ((1, "utility"), (11, "maker")):
         join(run, tmp_path / member, member, port)
     rule = ("--rule", "proposal_lifetime_us=90000000000")
-    json_output(
-        run, "genesis", "create", file, "--name", "two", *rule, "--limit", "max_operations=10"
-    )
-    json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
-    added = json_output(run, "genesis", "add", file, tmp_path / "maker" / "join.json")
+    json_of(run, "genesis", "create", file, "--name", "two", *rule, "--limit", "max_operations=10")
+    json_of(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
+    added = json_of(run, "genesis", "add", file, tmp_path / "maker" / "join.json")
     assert added["not_signed"] == ["maker", "utility"]
     assert "Not yet signed by: maker, utility." in run("genesis", "show", file).stdout
     for member in ("utility", "maker"):
         key = tmp_path / member / f"{member}.admin.key"
-        signed = json_output(run, "genesis", "sign", file, "--key", key)
+        signed = json_of(run, "genesis", "sign", file, "--key", key)
         assert signed["chain_id"] == added["chain_id"]
-        assert refused(run, "genesis", "sign", file, "--key", key) == "GENESIS_SIGNED_TWICE"
-    checked = json_output(run, "genesis", "show", file)
+        assert code_of(run, "genesis", "sign", file, "--key", key) == "GENESIS_SIGNED_TWICE"
+    checked = json_of(run, "genesis", "show", file)
     assert checked["signed_by"] == ["maker/admin", "utility/admin"]
     assert checked["limits"]["max_operations"] == 10
     assert checked["rules"]["proposal_lifetime_us"] == 90000000000
     assert checked["members"][0]["nodes"][0]["node_id"] == "maker-1"
     assert (
-        refused(run, "genesis", "add", file, tmp_path / "maker" / "join.json") == "GENESIS_SEALED"
+        code_of(run, "genesis", "add", file, tmp_path / "maker" / "join.json") == "GENESIS_SEALED"
     )
     text = run("genesis", "show", file).stdout
     assert added["chain_id"] in text
@@ -63,12 +47,12 @@ def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:
 def test_a_profile_of_the_founders_names_the_key_to_sign_with(run: Run, tmp_path: Path) -> None:
     file, key = tmp_path / "genesis.json", tmp_path / "utility" / "utility.admin.key"
     join(run, tmp_path / "utility", "utility", 1)
-    json_output(run, "genesis", "create", file, "--name", "n")
-    json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
+    json_of(run, "genesis", "create", file, "--name", "n")
+    json_of(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
     made = ("genesis", "profile", file, "--out", tmp_path / "profile.toml", "--key", key)
-    assert refused(run, *made) == "GENESIS_NOT_SIGNED"
-    json_output(run, "genesis", "sign", file, "--key", key)
-    chain_id = json_output(run, *made)["chain_id"]
+    assert code_of(run, *made) == "GENESIS_NOT_SIGNED"
+    json_of(run, "genesis", "sign", file, "--key", key)
+    chain_id = json_of(run, *made)["chain_id"]
     profile = Profile.load(tmp_path / "profile.toml")
     assert (profile.chain_id.hex(), profile.key) == (chain_id, key)
     assert [node.node_id for node in profile.nodes] == ["utility-1"]
@@ -76,9 +60,9 @@ def test_a_profile_of_the_founders_names_the_key_to_sign_with(run: Run, tmp_path
 
 def test_a_genesis_file_is_never_overwritten(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "genesis.json"
-    json_output(run, "genesis", "create", file, "--name", "n")
+    json_of(run, "genesis", "create", file, "--name", "n")
     before = file.read_bytes()
-    assert refused(run, "genesis", "create", file, "--name", "m") == "CONFIG_INVALID"
+    assert code_of(run, "genesis", "create", file, "--name", "m") == "CONFIG_INVALID"
     assert file.read_bytes() == before
 
 
@@ -95,16 +79,16 @@ def test_a_genesis_file_is_never_overwritten(run: Run, tmp_path: Path) -> None:
 def test_a_draft_that_could_not_be_signed_is_not_begun(
     run: Run, tmp_path: Path, arguments: tuple[str, ...], code: str
 ) -> None:
-    assert refused(run, "genesis", "create", tmp_path / "g.json", *arguments) == code
+    assert code_of(run, "genesis", "create", tmp_path / "g.json", *arguments) == code
     assert not (tmp_path / "g.json").exists()
 
 
 def test_a_join_file_that_was_altered_is_not_added(run: Run, tmp_path: Path) -> None:
     join(run, tmp_path / "utility", "utility", 1)
     file, altered = tmp_path / "genesis.json", tmp_path / "utility" / "join.json"
-    json_output(run, "genesis", "create", file, "--name", "n")
+    json_of(run, "genesis", "create", file, "--name", "n")
     altered.write_text(altered.read_text().replace("127.0.0.1:2", "127.0.0.1:3"))
-    assert refused(run, "genesis", "add", file, altered) == "JOIN_INVALID"
+    assert code_of(run, "genesis", "add", file, altered) == "JOIN_INVALID"
 
 
 def test_join_init_makes_private_keys_and_never_overwrites_them(run: Run, tmp_path: Path) -> None:
@@ -120,7 +104,7 @@ def test_join_init_makes_private_keys_and_never_overwrites_them(run: Run, tmp_pa
     again = ("--member", "utility", "--node", "utility-2", "--admin", "second")
     addresses = ("--peer-address", "h:1", "--client-address", "h:2")
     arguments = ("consortium", "join", "init", tmp_path, *again, *addresses)
-    assert refused(run, *arguments) == "CONFIG_INVALID"
+    assert code_of(run, *arguments) == "CONFIG_INVALID"
     # As an interrupted command leaves it.
     (tmp_path / "join.json").unlink()
     assert "name another folder" in run(*arguments).stderr
@@ -150,7 +134,7 @@ def test_join_init_creates_nothing_from_input_that_is_invalid_in_a_join_file(
     }
     arguments = [text for pair in about.items() for text in pair]
     folder = tmp_path / "new"
-    assert refused(run, "consortium", "join", "init", folder, *arguments) == "BAD_REQUEST"
+    assert code_of(run, "consortium", "join", "init", folder, *arguments) == "BAD_REQUEST"
     assert not folder.exists()
 
 
@@ -159,9 +143,9 @@ def test_keys_are_sealed_on_demand_and_the_passphrase_never_comes_as_an_argument
 ) -> None:
     path = tmp_path / "gateway.key"
     arguments = ("keygen", "utility/gateway", "--out", path, "--sealed")
-    assert refused(run, *arguments) == "KEY_LOCKED"
+    assert code_of(run, *arguments) == "KEY_LOCKED"
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
-    json_output(run, *arguments)
+    json_of(run, *arguments)
     assert read_public(path, Purpose.IDENTITY).seal is not None
 
 
@@ -170,13 +154,13 @@ def test_a_join_file_of_a_second_node_names_the_existing_admin(run: Run, tmp_pat
     key = tmp_path / "first" / "utility.admin.key"
     addresses = ("--peer-address", "h:1", "--client-address", "h:2", "--key", key)
     second = ("consortium", "join", "init", tmp_path / "second", "--node", "utility-2", *addresses)
-    json_output(run, *second, "--member", "utility")
+    json_of(run, *second, "--member", "utility")
     made = JoinFile.parse((tmp_path / "second" / "join.json").read_bytes()).member
     before = JoinFile.parse((tmp_path / "first" / "join.json").read_bytes()).member
     assert made.admins == before.admins
     assert not (tmp_path / "second" / "utility.admin.key").exists()
     third = ("consortium", "join", "init", tmp_path / "third", "--node", "m-1", *addresses)
-    assert refused(run, *third, "--member", "maker") == "BAD_REQUEST"
+    assert code_of(run, *third, "--member", "maker") == "BAD_REQUEST"
 
 
 def test_a_join_file_with_a_certificate_that_nobody_can_connect_to_is_refused(
@@ -191,5 +175,5 @@ def test_a_join_file_with_a_certificate_that_nobody_can_connect_to_is_refused(
     signers = {admin.name: admin.key, LOG_LINE: keys.log, WITNESS_LINE: keys.witness}
     altered = replace(member, nodes=(replace(node, certificates=(strange,)),))
     (tmp_path / "strange.json").write_bytes(build_join(altered, signers))
-    json_output(run, "genesis", "create", file, "--name", "one")
-    assert refused(run, "genesis", "add", file, tmp_path / "strange.json") == "BAD_CERTIFICATE"
+    json_of(run, "genesis", "create", file, "--name", "one")
+    assert code_of(run, "genesis", "add", file, tmp_path / "strange.json") == "BAD_CERTIFICATE"
