@@ -239,7 +239,7 @@ class SubmitStreamRequest(google.protobuf.message.Message):
     """How long to wait for these before answering."""
     @property
     def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """Serialized SignedTransactions, at most 1,000 and 1 MiB together."""
+        """Serialized SignedTransactions: 1 to 1,000, and at most 1 MiB together."""
 
     def __init__(
         self,

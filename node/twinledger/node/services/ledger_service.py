@@ -100,8 +100,8 @@ class LedgerService:
         sequence = 0
         async for request in requests:
             count = len(request.transactions)
-            if count > MAX_BATCH:
-                detail = f"at most {MAX_BATCH} transactions in a message"
+            if not 1 <= count <= MAX_BATCH:  # empty ones would escape the rate limit
+                detail = f"from 1 to {MAX_BATCH} transactions in a message"
                 raise LedgerError(Code.BAD_REQUEST, detail)
             await outcomes.room(MAX_STREAM_WAITING)
             passed = caller.take(count)  # as many as the rate limit allows

@@ -167,13 +167,14 @@ async def test_junk_that_waits_for_its_check_leaves_room_for_other_callers(
         threads.work()
 
 
+@pytest.mark.parametrize("count", [0, MAX_BATCH + 1])
 @looped
 async def test_messages_before_a_bad_one_are_answered_before_the_stream_fails(
-    start: Callable[[], Node],
+    start: Callable[[], Node], count: int
 ) -> None:
     node = start()
     answered = list[int]()
-    async with node.stream([node.transactions(5), [b""] * (MAX_BATCH + 1)], caller()) as responses:
+    async with node.stream([node.transactions(5), [b""] * count], caller()) as responses:
         with refused(Code.BAD_REQUEST):
             async for response in responses:
                 answered += [each.sequence for each in response.results]
