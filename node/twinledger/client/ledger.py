@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Sequence
+from functools import partial
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
@@ -422,11 +423,8 @@ class Ledger:
         Raises:
             LedgerError: EVIDENCE_INVALID if the node accuses a key without proof.
         """
-
-        async def attempt(node: RemoteNode, seconds: float) -> list[ListedEvidence]:
-            return await read_evidence(node, seconds, self.chain_id)
-
-        return await self._session.read(attempt, timeout_seconds)
+        read = partial(read_evidence, chain_id=self.chain_id)
+        return await self._session.read(read, timeout_seconds)
 
     async def status(self, *, timeout_seconds: Seconds | None = None) -> NodeStatus:
         """Returns the status of the node that this client currently uses."""

@@ -20,7 +20,7 @@ from twinledger.twins.access_rules import (
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Relationship, TwinRecord
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import series_leaf_key
 from twinledger.twins.state_kinds import (
     RELATIONSHIP,
@@ -107,10 +107,6 @@ class Visibility(Generic[State_co]):
         """Returns whether the caller may read a key of a twin's tree; BAD_REQUEST if of no kind."""
         kind = twin_leaf_kind(leaf_key, Code.BAD_REQUEST)
         return self.reads_kind(kind, twin_id, leaf_key.decode("ascii", "replace"))
-
-    def relationships(self, twin_id: TwinId, every: Iterable[Relationship]) -> list[Relationship]:
-        """Returns those of a twin's relationships that the caller may read."""
-        return [item for item in every if self.relates(twin_id, item.name, item.target_id)]
 
     def relates(self, twin_id: TwinId, name: str, target_id: str) -> bool:
         """Returns whether the caller may read one relationship of a twin."""

@@ -152,7 +152,7 @@ class PlainReads:
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields updates as they happen."""
-        begin = after or await streams.newest(self._session)
+        begin = after or streams.after_block((await self.head(None)).height)
         async for update in streams.watch(
             self._session, twin_ids, prefix, begin, streams.unchecked
         ):
@@ -167,11 +167,7 @@ class PlainReads:
 
     async def block(self, height: int, timeout_seconds: float | None) -> Block:
         """Returns a block."""
-
-        async def attempt(node: RemoteNode, seconds: float) -> Block:
-            return await read_block(node, seconds, height)
-
-        return await self._session.read(attempt, timeout_seconds)
+        return await self._session.read(partial(read_block, height=height), timeout_seconds)
 
     async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
         """Yields blocks in order."""

@@ -5,12 +5,14 @@ node's unproven answer is then used instead, but only if it is proven that the c
 everything.
 """
 
+from collections.abc import Sequence
+
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.consortium import identities, members
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import Permission, read_path
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
@@ -69,13 +71,10 @@ async def _access(
 ) -> tuple[Access, int, members.Consortium] | None:
     checked = names.twin_id(twin_id)
     keys = [twin_key(checked), policy_key(checked), members.CONSORTIUM_KEY]
-    try:
-        values, height = await light.state(keys, timeout_seconds)
-    except LedgerError as error:
-        if error.code is not Code.ACCESS_DENIED:
-            raise
-        await check_denial(light, timeout_seconds)
+    proven = await state_unless_denied(light, keys, timeout_seconds)
+    if proven is None:
         return None
+    values, height = proven
     raw_twin, raw_policy, consortium = (values[key] for key in keys)
     if raw_twin is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
@@ -95,17 +94,21 @@ async def twin_version(
     """
     checked = names.twin_id(twin_id)
     key = twin_key(checked)
-    try:
-        values, height = await light.state([key], timeout_seconds)
-    except LedgerError as error:
-        if error.code is not Code.ACCESS_DENIED:
-            raise
-        await check_denial(light, timeout_seconds)
-        raise LedgerError(Code.TWIN_NOT_FOUND, twin_id) from None
-    raw = values[key]
+    values, height = await state_unless_denied(light, [key], timeout_seconds) or ({}, 0)
+    raw = values.get(key)
     if raw is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
     return TwinRecord.decode(checked, raw).version, height
+
+
+async def state_unless_denied(
+    light: LightClient, keys: Sequence[bytes], timeout_seconds: float | None
+) -> tuple[dict[bytes, bytes | None], int] | None:
+    """Returns what `LightClient.state` does, or None after a denial that may be honest."""
+    with suppress_codes(Code.ACCESS_DENIED):
+        return await light.state(keys, timeout_seconds)
+    await check_denial(light, timeout_seconds)
+    return None
 
 
 async def check_denial(light: LightClient, timeout_seconds: float | None) -> None:

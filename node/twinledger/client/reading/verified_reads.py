@@ -350,19 +350,15 @@ class VerifiedReads:
         if allow_uncertified and (reported := await self._uncertified(read, timeout_seconds)):
             return replace(reported.answer, height=reported.height, reported_by=reported.nodes)
         keys = [members.CONSORTIUM_KEY, PROTOCOL_KEY]
-        try:
-            state, height = await self._light.state(keys, timeout_seconds)
-        except LedgerError as error:
-            if error.code is not Code.ACCESS_DENIED:
-                raise
-            # Everyone may read both records. But until the protocol first changes, its record is
-            # absent, and the proof of that may disclose a key that is hidden from this caller.
-            await verified_access.check_denial(self._light, timeout_seconds)
-            state, height = await self._light.state([members.CONSORTIUM_KEY], timeout_seconds)
-            protocol = None  # a lying node may have refused in order to hide a change
-        else:
+        if proven := await verified_access.state_unless_denied(self._light, keys, timeout_seconds):
+            state, height = proven
             raw = state[PROTOCOL_KEY]
             protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
+        else:
+            # Everyone may read both records. But until the protocol first changes, its record is
+            # absent, and the proof of that may disclose a key that is hidden from this caller.
+            state, height = await self._light.state([members.CONSORTIUM_KEY], timeout_seconds)
+            protocol = None  # a lying node may have refused in order to hide a change
         record = members.Consortium.decode(state[members.CONSORTIUM_KEY] or b"")
         return ConsortiumState(record, protocol, height)
 
