@@ -85,9 +85,7 @@ class Migration:
                 raise DoesNotFit(await self._misfits())
             transaction = self._operations(twin)
             try:
-                if dry_run:
-                    return await self._simulate(transaction)
-                return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
+                return await (self._simulate if dry_run else self._submit)(transaction)
             except Rejected as rejected:
                 if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
                     raise DoesNotFit(misfits) from rejected
@@ -98,6 +96,9 @@ class Migration:
         own = self.sender.signer().identity
         others = [each.name for each in self.authors if each.name != own]
         return await self.sender.simulate(transaction, self.timeout_seconds, others)
+
+    async def _submit(self, transaction: Sequence[Operation]) -> TransactionReceipt:
+        return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
 
     async def _twin(self, twin_id: str) -> Twin:
         return await self.reads.twin(twin_id, self.timeout_seconds)

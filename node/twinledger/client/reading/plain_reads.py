@@ -152,7 +152,7 @@ class PlainReads:
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields updates as they happen."""
-        begin = after or streams.after_block((await self.head(None)).height)
+        begin = after or await streams.newest(self._session)
         async for update in streams.watch(
             self._session, twin_ids, prefix, begin, streams.unchecked
         ):

@@ -108,6 +108,16 @@ def require_height(block: block_pb2.Block, height: int) -> None:
         raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} was due and {actual} came")
 
 
+async def newest(session: Session) -> Cursor:
+    """Returns the cursor after the newest block."""
+
+    async def attempt(node: RemoteNode, seconds: float) -> Cursor:
+        request = ledger_service_pb2.GetHeadRequest()
+        return after_block((await node.ledger.GetHead(request, timeout=seconds)).height)
+
+    return await session.read(attempt)
+
+
 def after_block(height: int) -> Cursor:
     """Returns the cursor after all transactions of a block."""
     return Cursor(height, WHOLE_BLOCK)
