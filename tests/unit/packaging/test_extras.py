@@ -1,4 +1,4 @@
-"""The extra `mirror` names the libraries that the mirror imports, and no others."""
+"""The extras name the libraries that are imported, in releases that were tested."""
 
 import ast
 import sys
@@ -35,3 +35,11 @@ def test_no_other_minor_version_of_nicegui_is_allowed_than_the_tested_one() -> N
     tested = Version(version("nicegui"))
     near = [f"{tested.major}.{tested.minor + step}" for step in (0, 1)]
     assert list(MIRROR["nicegui"].specifier.filter([f"{tested.major - 1}.99", *near])) == near[:1]
+
+
+def test_the_servers_accept_no_older_minor_version_of_a_library_than_the_tested_one() -> None:
+    for extra in ("node", "mirror", "connectors"):
+        for library in map(Requirement, PROJECT["optional-dependencies"][extra]):
+            if library.name != "twinledger":
+                [oldest] = (each.version for each in library.specifier if each.operator == ">=")
+                assert Version(oldest).release[:2] == Version(version(library.name)).release[:2]
