@@ -27,6 +27,12 @@ from twinledger.node.logs import configure_logs
 @click.option(
     "--require-login", is_flag=True, help="Demand a login on this machine too, as behind a proxy."
 )
+@click.option(
+    "--allow-origin",
+    multiple=True,
+    metavar="ORIGIN",
+    help="Let web pages of this origin, such as http://localhost:3000, call REST. Repeatable.",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -34,6 +40,7 @@ def run(
     tls_certificate: Path | None,
     tls_key: Path | None,
     require_login: bool,
+    allow_origin: tuple[str, ...],
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -42,7 +49,7 @@ def run(
     error. It also starts while its node or its database is down, and waits for them.
     """
     logins = files.folder / LOGINS_FILE
-    settings = Settings(listen, logins, tls_certificate, tls_key, require_login)
+    settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)
     source = source_of(connection)
     from twinledger.mirror import running  # slow to import
 

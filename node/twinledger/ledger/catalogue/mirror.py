@@ -156,7 +156,7 @@ MIRROR: dict[Code, Entry] = {
     # Logins and requests.
     Code.CROSS_SITE: Entry(
         "The request comes from another site",
-        "Open the mirror at its own address. Serve your own page from there too (docs/rest.md).",
+        "Open the mirror at its own address. For your own page, start it with --allow-origin.",
         DENIED,
     ),
     Code.NOT_LOCAL: Entry(

@@ -20,8 +20,9 @@ from twinledger.mirror.api import (
 )
 from twinledger.mirror.api.description import description
 from twinledger.mirror.api.page import page
+from twinledger.mirror.web.settings import API_PREFIX
 
-router: Final = APIRouter(prefix="/api/v1", generate_unique_id_function=lambda route: route.name)
+router: Final = APIRouter(prefix=API_PREFIX, generate_unique_id_function=lambda route: route.name)
 
 for _part in (
     *(twins, contents, series, graphs, chain, submitting, events),

@@ -45,13 +45,22 @@ class Guard:
         self._requests = Allowance(*REQUESTS_OF_AN_ACCOUNT)
         self._messages = Allowance(*REQUESTS_OF_AN_ACCOUNT)
         self._open: Counter[str] = Counter()
+        self._allowed_origins = settings.allowed_origins
+        self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
         pages.guard_messages()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handles one request or websocket."""
         if scope["type"] == "lifespan":
             await self.app(scope, receive, send)
-            return
+        elif origins.is_allowed_call(scope, self._allowed_origins):
+            # A session belongs to the explorer, but browsers send its cookie from other ports too.
+            scope["headers"] = [each for each in scope["headers"] if each[0] != b"cookie"]
+            await self._answer_with_cors(scope, receive, send)
+        else:
+            await self._answer(scope, receive, send)
+
+    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
         answer = _Answer(scope, receive, send)
         try:
             await self._handle(scope, receive, answer)
@@ -67,7 +76,8 @@ class Guard:
         request = HTTPConnection(scope)
         if not self._admission.demands_login:
             origins.require_local(request)
-        origins.require_same_origin(request)
+        if not origins.is_allowed_call(scope, self._allowed_origins):
+            origins.require_same_origin(request)
         if (scope.get("method"), scope["path"]) in entrance.OPEN_REQUESTS:
             form = Request(scope, _bounded_body(request, receive, *STRANGERS_BODY))
             await (await entrance.answer(form, self._admission))(scope, receive, answer.send)

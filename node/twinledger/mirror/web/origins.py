@@ -1,15 +1,45 @@
-"""Refuses requests that a page of another site makes the visitor's browser send."""
+"""Refuses requests that a page of another site makes the visitor's browser send.
+
+The one exception is a page of an origin that the operator has allowed, when it calls the REST API.
+"""
 
 import re
 from ipaddress import ip_address
 from typing import Final
 
+from starlette.middleware.cors import CORSMiddleware
 from starlette.requests import HTTPConnection
+from starlette.types import ASGIApp, Scope
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.web.settings import API_PREFIX
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9.-]+))(?::[0-9]{1,5})?")
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-", "x-real-ip", "via")
+
+
+def is_for_api(scope: Scope) -> bool:
+    """Returns whether a request is for the REST API. A websocket never is."""
+    return scope["type"] == "http" and f"{scope['path']}/".startswith(f"{API_PREFIX}/")
+
+
+def is_allowed_call(scope: Scope, allowed: tuple[str, ...]) -> bool:
+    """Returns whether a page of an allowed origin calls the REST API."""
+    return is_for_api(scope) and HTTPConnection(scope).headers.get("origin") in allowed
+
+
+def with_cors(app: ASGIApp, allowed: tuple[str, ...]) -> ASGIApp:
+    """Returns an application that answers preflights, and lets allowed pages read its answers.
+
+    It allows no credentials, so a page never reads with a password that the browser remembers.
+    """
+    return CORSMiddleware(
+        app,
+        allow_origins=allowed,
+        allow_methods=("GET", "HEAD", "POST"),
+        allow_headers=("Authorization", "If-Range", "Last-Event-ID", "Range"),
+        expose_headers=("*",),
+    )
 
 
 def require_same_origin(request: HTTPConnection) -> None:

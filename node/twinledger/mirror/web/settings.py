@@ -13,7 +13,12 @@ from twinledger.ledger.untrusted import excerpt
 DEFAULT_ADDRESS: Final = "127.0.0.1:7480"
 LOGINS_FILE: Final = "logins.json"
 """The name of the file of logins, in the mirror's folder."""
+API_PREFIX: Final = "/api/v1"
 _PORT_MAX: Final = 65_535
+_ORIGIN: Final = re.compile(
+    r"(?!http://.*:80$|https://.*:443$)https?://(\[[0-9a-f:]+\]|[a-z0-9._-]+)(:[1-9][0-9]{0,4})?"
+)
+"""An origin as browsers send it. Any other spelling would never match."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +31,7 @@ class Settings:
         certificate: The TLS certificate with its chain, in PEM.
         key: The certificate's private key, in PEM.
         require_login: Demands a login on loopback too, as is needed behind a proxy.
+        allowed_origins: The other sites whose pages may call the REST API.
         host: The IP address that is bound. It is resolved once, so that the address which was
             judged to be loopback is also the one that is bound.
         port: The port of `address`.
@@ -36,6 +42,7 @@ class Settings:
     certificate: Path | None = None
     key: Path | None = None
     require_login: bool = False
+    allowed_origins: tuple[str, ...] = ()
     host: IPv4Address | IPv6Address = field(init=False)
     port: int = field(init=False)
 
@@ -48,6 +55,13 @@ class Settings:
             raise LedgerError(Code.CONFIG_INVALID, "TLS needs both a certificate and its key")
         if not host.is_loopback and self.certificate is None:
             raise LedgerError(Code.MIRROR_EXPOSED, f"there is no TLS certificate for {host}")
+        for origin in self.allowed_origins:
+            if not _ORIGIN.fullmatch(origin):
+                detail = (
+                    f"{excerpt(origin)} is not an origin like http://localhost:3000: write it in"
+                    " lower case, without a wildcard, a path, a last slash or a default port"
+                )
+                raise LedgerError(Code.CONFIG_INVALID, detail)
 
     @property
     def demands_login(self) -> bool:

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
 from typing import Any, cast
@@ -36,6 +36,7 @@ from twinledger.mirror.web.visitors import identity_of
 PASSWORD = "correct horse battery"
 DEADLINE_S = 120
 OWN_IDENTITY = "utility/mirror"
+ALLOWED = "https://app.example"
 
 
 class _NoNode:
@@ -158,7 +159,7 @@ def _add_probes(app: FastAPI) -> None:
 
 
 @contextmanager
-def serving(folder: Path, *, with_logins: bool) -> Iterator[Served]:
+def serving(folder: Path, *, with_logins: bool, origin: str = ALLOWED) -> Iterator[Served]:
     """Serves with TLS and logins, or with neither. Only one may run at a time."""
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
@@ -171,6 +172,7 @@ def serving(folder: Path, *, with_logins: bool) -> Iterator[Served]:
         if with_logins:
             logins.add(folder / "logins.json", "first", "utility/admin", PASSWORD)
             settings = Settings("127.0.0.1:0", settings.logins, *write_certificate(folder), True)
+        settings = replace(settings, allowed_origins=(origin,))
         mirrored = stack.enter_context(Mirrored(folder / "mirror.sqlite"))
         own_key = signer(OWN_IDENTITY).key.public_key
         mirrored.run(admit_identity(OWN_IDENTITY, own_key, Role.AUDITOR))

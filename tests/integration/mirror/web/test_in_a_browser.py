@@ -7,6 +7,7 @@ from playwright.sync_api import Page, expect
 
 from tests.integration.mirror.browser import DEADLINE_MS, chromium, settle
 from tests.integration.mirror.web.served import PASSWORD, in_a_thread, serving
+from tests.unit.mirror.web.certificates import write_certificate
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.web import logins, origins
 from twinledger.mirror.web.server import Port
@@ -32,24 +33,39 @@ ATTACK = """async (mirror) => {
             new WebSocket(`${socket.replace("https", "wss")}websocket`), {onmessage, onerror})),
     ];
 }"""
+OWN_PAGE = """async ([api, authorization]) => {
+    const headers = {Authorization: authorization};
+    const file = await fetch(`${api}/twins?format=csv`, {headers});
+    const stream = await fetch(`${api}/events`, {headers: {...headers, "Last-Event-ID": "1"}});
+    const posted = await fetch(`${api}/transactions`, {
+        method: "POST", body: "[]", headers: {...headers, "Content-Type": "application/json"}});
+    return [
+        file.headers.has("Twinledger-Height"),
+        new TextDecoder().decode((await stream.body.getReader().read()).value).split(":")[0],
+        (await posted.json()).code,
+        (await (await fetch(`${api}/twins`)).json()).code,
+        await fetch(`${api}/twins`, {credentials: "include"}).catch(() => "refused"),
+    ];
+}"""
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory):
-    with serving(tmp_path_factory.mktemp("mirror"), with_logins=True) as served:
-        yield served
-
-
-@pytest.fixture
-def other_site(served):
+def other_site(tmp_path_factory):
     """The address of an empty page on another port. Chromium lets no mocked page reach loopback."""
     site = FastAPI()
     site.get("/")(lambda: HTMLResponse("<body>"))
-    settings = Settings("127.0.0.1:0", None, served.settings.certificate, served.settings.key)
+    settings = Settings("127.0.0.1:0", None, *write_certificate(tmp_path_factory.mktemp("site")))
     with Port(settings) as port:
         stop = in_a_thread(site, port)
         yield port.url
         stop()
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory, other_site):
+    """A mirror that allows the other site to call its REST API, which must open nothing else."""
+    with serving(tmp_path_factory.mktemp("mirror"), with_logins=True, origin=other_site) as served:
+        yield served
 
 
 def type_in(page: Page, field: str, *texts: str) -> None:
@@ -109,3 +125,17 @@ def test_an_open_page_returns_to_the_form_when_its_login_is_removed(served, chro
         settle(page)
         logins.remove(served.logins, name)
         expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+
+
+def test_a_page_of_an_allowed_origin_calls_the_api_with_a_password_but_not_with_a_session(
+    served, other_site, chromium
+):
+    name = served.new_login()
+    with chromium.contexts[0].new_page() as page:
+        page.goto(other_site)
+        basic = "Basic " + page.evaluate("text => btoa(text)", f"{name}:{PASSWORD}")
+        results = page.evaluate(OWN_PAGE, [f"{served.url}/api/v1", basic])
+    assert results == [True, "event", "BAD_REQUEST", "LOGIN_REQUIRED", "refused"]
+    session = served.log_in(name)
+    assert served.get("/api/v1/twins", headers=session).ok
+    assert served.get("/api/v1/twins", headers=session | {"Origin": other_site}).status_code == 401

@@ -6,7 +6,7 @@ import pytest
 import requests
 from websockets.exceptions import InvalidStatus
 
-from tests.integration.mirror.web.served import OWN_IDENTITY, serving, wait_until
+from tests.integration.mirror.web.served import ALLOWED, OWN_IDENTITY, serving, wait_until
 from tests.integration.mirror.web.sockets import POLLING, handshake, open_page, socket_of
 from twinledger.mirror.web import connections, guard, server
 
@@ -76,6 +76,32 @@ def test_a_request_as_nginx_forwards_it_by_default_is_refused(served):
 )
 def test_a_request_of_another_site_is_refused(served, path, headers):
     assert refusal(served.get(path, headers=headers)) == (403, "CROSS_SITE")
+
+
+@pytest.mark.parametrize(
+    ("path", "status"), [("/api/v1/twins", 200), ("/api/v1/twins/none", 404), ("/api/v1/no", 404)]
+)
+def test_an_allowed_origin_reads_the_answers_and_errors_of_the_api(served, path, status):
+    answer = served.get(path, headers={"Origin": ALLOWED, "Sec-Fetch-Site": "cross-site"})
+    assert (answer.status_code, answer.headers["Content-Type"]) == (status, "application/json")
+    assert answer.headers["Access-Control-Allow-Origin"] == ALLOWED
+    assert "Access-Control-Allow-Credentials" not in answer.headers
+    assert "Origin" in answer.headers["Vary"]
+    assert answer.headers["Cross-Origin-Resource-Policy"] == "same-origin"
+
+
+def test_an_allowed_origin_opens_nothing_else_and_to_nobody_else(served):
+    paths = ("/", "/login", "/metrics", "/aas/shells", "/api/v1x", POLLING)
+    others = ("null", f"{ALLOWED}.evil.example", f"{ALLOWED}:8443", "http://app.example")
+    calls = [(path, ALLOWED) for path in paths] + [("/api/v1/twins", each) for each in others]
+    for path, origin in calls:
+        headers = {"Origin": origin, "Access-Control-Request-Method": "GET"}
+        for method in ("GET", "OPTIONS"):
+            answer = served.request(method, path, headers=headers)
+            assert (answer.status_code, "CROSS_SITE" in answer.text) == (403, True)
+            assert "Access-Control-Allow-Origin" not in answer.headers
+    rebound = {"Origin": ALLOWED, "Host": "app.example"}
+    assert refusal(served.get("/api/v1/twins", headers=rebound)) == (403, "NOT_LOCAL")
 
 
 def test_another_site_may_link_to_the_mirror_but_not_send_a_form(served):

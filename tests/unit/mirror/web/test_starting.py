@@ -66,3 +66,13 @@ def test_every_error_of_the_catalogue_has_an_http_answer():
     assert all(
         errors.error_response(LedgerError(code, "\ud800")).status_code >= 400 for code in Code
     )
+
+
+@pytest.mark.parametrize(
+    "origin",
+    ["*", "null", "", "a.example", "https://*.example", "https://a.example/", "https://a:443"],
+)
+def test_only_an_exact_origin_can_be_allowed(origin):
+    Settings(allowed_origins=("http://localhost:3000", "https://a.example", "http://[::1]:8080"))
+    with pytest.raises(LedgerError, match="is not an origin"):
+        Settings(allowed_origins=(origin,))
