@@ -99,7 +99,10 @@ class Guard:
             receive = partial(self._paced, receive, visitor)
         with self._watched(scope, visitor):
             try:
-                await self.app(scope, receive, answer.send)
+                if origins.is_for_api(scope) and scope["method"] == "HEAD":
+                    await self.app({**scope, "method": "GET"}, receive, answer.send_headers_only)
+                else:
+                    await self.app(scope, receive, answer.send)
             finally:
                 pages.drop_surplus(scope, visitor)
 
@@ -158,6 +161,12 @@ class _Answer:
         if message["type"] == "http.response.start":
             headers.secure(message, HTTPConnection(self._scope))
         await self._send(message)
+
+    async def send_headers_only(self, start: Message) -> None:
+        """Sends an answer without its body, and stops the route before it streams one."""
+        await self.send(start)
+        await self.send({"type": "http.response.body"})
+        raise ClientDisconnect
 
     async def fail(self, error: LedgerError) -> None:
         """Reports an error. An answer that has begun is cut off, so that it cannot look whole."""

@@ -1,5 +1,6 @@
 """A mirror on loopback without logins: other sites, errors, and clients that misbehave."""
 
+import logging
 from contextlib import suppress
 
 import pytest
@@ -8,6 +9,7 @@ from websockets.exceptions import InvalidStatus
 
 from tests.integration.mirror.web.served import ALLOWED, OWN_IDENTITY, serving, wait_until
 from tests.integration.mirror.web.sockets import POLLING, handshake, open_page, socket_of
+from twinledger.mirror.api import events, tables
 from twinledger.mirror.web import connections, guard, server
 
 WHO = "/api/probe/identity"
@@ -145,6 +147,23 @@ def test_a_fault_is_logged_and_not_disclosed(served, caplog):
     assert refusal(answer) == (500, "INTERNAL")
     assert "a secret" in caplog.text
     assert "a secret" not in answer.text
+
+
+def test_head_gets_the_headers_of_get_and_starts_no_stream_or_export(served, monkeypatch, caplog):
+    whole = served.get("/api/v1/twins")
+    monkeypatch.delattr(tables.Csv, "write")
+    monkeypatch.delattr(events._Position, "event")
+    with served.program() as program:  # one connection, which an unfinished answer would block
+        page, missing, stream, export = (
+            program.head(f"{served.url}/api/v1/{path}")
+            for path in ("twins", "twins/none", "events", "twins?format=csv")
+        )
+        assert program.get(served.url + WHO).ok
+    assert (page.status_code, page.headers["Content-Length"]) == (200, str(len(whole.content)))
+    assert missing.status_code == 404
+    assert stream.headers["Content-Type"].startswith("text/event-stream")
+    assert "Twinledger-Height" in export.headers
+    assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
 
 
 def test_a_stream_that_fails_does_not_look_complete(served):
