@@ -46,7 +46,7 @@ def test_every_page_says_in_its_first_paragraph_whom_it_is_for() -> None:
 
 
 def test_every_service_unit_gives_up_its_privileges() -> None:
-    units = re.findall(r"(?s)\[Service\].*?```", "".join(page.read_text() for page in PAGES))
+    units = [file.read_text() for file in DOCS.glob("operations/systemd/*.service")]
     assert len(units) >= 3
     for line in (
         "CapabilityBoundingSet=",
