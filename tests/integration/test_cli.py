@@ -6,9 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from click.shell_completion import ShellComplete
 
 from tests.integration.commands import invoke
 from tests.unit.cli.conftest import Run, code_of, json_of
+from twinledger.cli.root import root
+from twinledger.cli.shell import completion
 from twinledger.client import Profile
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
@@ -62,6 +65,22 @@ def test_the_life_of_a_twin(run: Run) -> None:
     assert kinds == ["create", "update", "relate", "unrelate", "retire"]
     listed = json_of(run, "twin", "list", "--prefix", "pump-", "--active")
     assert [twin["id"] for twin in listed["twins"]] == ["pump-8"]
+
+
+def test_the_tab_key_completes_twin_ids_unless_they_are_too_many(
+    run: Run, devnet: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def offered(*words: str) -> list[str]:
+        shell = ShellComplete(root, {}, "twinledger", "_TWINLEDGER_COMPLETE")
+        return [each.value for each in shell.get_completions(["twin", *words], "tab-")]
+
+    monkeypatch.setattr(completion, "_WAITING_SECONDS", 120)  # a busy machine
+    for twin in ("tab-1", "tab-2"):
+        json_of(run, "twin", "create", twin)
+    assert offered("get") == offered("watch", "--devnet", str(devnet)) == ["tab-1", "tab-2"]
+    assert offered("get", "--profile", "missing.toml") == offered("create") == []
+    monkeypatch.setattr(completion, "_IDS_MAX", 1)
+    assert offered("get") == []
 
 
 def test_every_mistake_has_its_code(run: Run) -> None:

@@ -15,6 +15,7 @@ from twinledger.cli.content.rendering import (
 )
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
     Connection,
     also_sign_option,
@@ -23,7 +24,7 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import expected_version_option, twin_argument
+from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,

@@ -12,6 +12,7 @@ from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
     Connection,
     also_sign_option,
@@ -20,7 +21,6 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import twin_argument
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step

@@ -7,9 +7,9 @@ import click
 
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.arguments import seconds_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
 from twinledger.client import ContentStatus, HolderState, HolderStatus, Ledger
 

@@ -7,9 +7,9 @@ import click
 
 from twinledger.cli.mirror.asking import mirror_answers
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.output import (
     print_answer,
     print_fields,

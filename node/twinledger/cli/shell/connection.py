@@ -29,6 +29,7 @@ from twinledger.client import (
     TransactionReceipt,
     connect,
 )
+from twinledger.credentials.key_files import AskPassphrase
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import PROGRAM, Step
@@ -284,7 +285,12 @@ def connection_options(command: Command) -> Callable[..., Any]:
     return with_choice
 
 
-def find_target(devnet: Path | None, identity: str | None, profile: Path | None) -> Target:
+def find_target(
+    devnet: Path | None,
+    identity: str | None,
+    profile: Path | None,
+    ask: AskPassphrase = ask_passphrase,
+) -> Target:
     """Returns the target that the options name, or else the environment.
 
     Raises:
@@ -296,13 +302,13 @@ def find_target(devnet: Path | None, identity: str | None, profile: Path | None)
     if devnet is not None and profile is not None:
         raise click.UsageError("use --devnet or --profile, not both")
     if devnet is not None:
-        return _of_devnet(devnet, identity)
+        return _of_devnet(devnet, identity, ask)
     if profile is None:
         raise LedgerError(Code.NO_LEDGER_NAMED)
     if identity is not None:
         raise click.UsageError("--as works only with --devnet; a profile names its own key file")
     trusted = Profile.load(profile)
-    identity_of_key = Identity.load(trusted.key, ask_passphrase) if trusted.key else None
+    identity_of_key = Identity.load(trusted.key, ask) if trusted.key else None
     return Target(trusted, identity_of_key, file=profile)
 
 
@@ -311,11 +317,11 @@ def _from_environment(variable: str) -> Path | None:
     return Path(value) if value else None
 
 
-def _of_devnet(folder: Path, identity: str | None) -> Target:
+def _of_devnet(folder: Path, identity: str | None, ask: AskPassphrase) -> Target:
     layout = Layout.load(folder)
     return Target(
         layout.profile,
-        layout.identity(identity, ask_passphrase),
+        layout.identity(identity, ask),
         devnet=layout,
         identity_named=identity is not None,
     )

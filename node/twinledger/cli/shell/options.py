@@ -30,7 +30,6 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
 
-twin_argument = click.argument("twin_id", metavar="TWIN")
 full_option = click.option("--full", is_flag=True, help="Do not shorten long values.")
 expected_version_option = click.option(
     "--expected-version",

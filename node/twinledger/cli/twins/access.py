@@ -6,9 +6,10 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, also_sign_option, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import expected_version_option, twin_argument
+from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (

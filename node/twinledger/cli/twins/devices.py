@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.arguments import seconds_of, value_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
     Connection,
     also_sign_option,
@@ -17,7 +18,7 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import full_option, twin_argument
+from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
     print_json,
     print_json_line,

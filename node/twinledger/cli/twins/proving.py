@@ -5,9 +5,9 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
 from twinledger.client import Code, Ledger, LedgerError, Proof, Timestamp, TrustedHead, proofs

@@ -8,9 +8,10 @@ import click
 from twinledger.cli.content.rendering import private_value_text, problem_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import moment_of
+from twinledger.cli.shell.completion import complete_twin_id, twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import full_option, twin_argument
+from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -326,7 +327,7 @@ twinledger twin watch pump-7 --devnet D
 twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 """,
 )
-@click.argument("twin_ids", nargs=-1, metavar="[TWIN]...")
+@click.argument("twin_ids", nargs=-1, metavar="[TWIN]...", shell_complete=complete_twin_id)
 @click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option(
     "--after",

@@ -12,10 +12,10 @@ from typing import Any, Final, TypeAlias
 import click
 
 from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import twin_argument
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,

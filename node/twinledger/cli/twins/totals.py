@@ -5,9 +5,10 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import FILE, twin_argument
+from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs

@@ -13,6 +13,7 @@ from twinledger.cli.content.arguments import holder_options, private_arguments, 
 from twinledger.cli.content.rendering import reader_lines
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
+from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
     Connection,
     also_sign_option,
@@ -25,7 +26,6 @@ from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.options import (
     Command,
     expected_version_option,
-    twin_argument,
 )
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import read_warnings
@@ -133,7 +133,7 @@ twinledger twin create patient-3 vitals/pulse=72 --for member:maintenance
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
-@twin_argument
+@click.argument("twin_id", metavar="TWIN")
 @_VALUES
 @click.option(
     "--model",

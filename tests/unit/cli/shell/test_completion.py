@@ -1,11 +1,14 @@
 """The Tab key completes the command line."""
 
+from pathlib import Path
+
 import click
 import pytest
 from click.shell_completion import ShellComplete
 
 from twinledger.cli.root import root
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
+from twinledger.client import Identity
 
 
 def offered(group: click.Group, line: str) -> list[str]:
@@ -33,3 +36,15 @@ def test_a_command_whose_library_is_not_installed_does_not_break_completion() ->
     absent = LazyCommand("a_library_that_is_not_installed", "run", "node", "Run.")
     group = LazyGroup(lazy_commands={"run": absent}, example="twinledger run")
     assert offered(group, "") == ["run"]
+
+
+def test_the_tab_key_never_asks_for_a_passphrase(
+    profile: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    key = profile.with_name("gateway.key")
+    key.unlink()
+    Identity.generate("utility/gateway").save(key, passphrase=b"secret")
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr(click, "prompt", lambda *_, **__: pytest.fail("it asked"))
+    shell = ShellComplete(root, {}, "twinledger", "_TWINLEDGER_COMPLETE")
+    assert shell.get_completions(["twin", "get", "--profile", str(profile)], "") == []
