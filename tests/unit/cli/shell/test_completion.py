@@ -46,5 +46,4 @@ def test_the_tab_key_never_asks_for_a_passphrase(
     Identity.generate("utility/gateway").save(key, passphrase=b"secret")
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr(click, "prompt", lambda *_, **__: pytest.fail("it asked"))
-    shell = ShellComplete(root, {}, "twinledger", "_TWINLEDGER_COMPLETE")
-    assert shell.get_completions(["twin", "get", "--profile", str(profile)], "") == []
+    assert offered(root, f"twin get --profile {profile} ") == []
