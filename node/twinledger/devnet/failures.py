@@ -9,28 +9,10 @@ from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.remedies import commands_to_mend
+from twinledger.node.remedies import NodeStopped, commands_to_mend
 
 _REPORT_BYTES: Final = 64 << 10
 """How much of the log's end is searched for the node's report; its last line may be long."""
-
-
-class NodeStopped(LedgerError):  # noqa: N818 - it says what happened
-    """A node's own reason for stopping, in its own words."""
-
-    def __init__(self, code: Code, sentence: str, advice: str) -> None:
-        super().__init__(code, sentence)
-        self._advice = advice
-
-    @property
-    def message(self) -> str:
-        """The node's name, and its sentence."""
-        return self.detail
-
-    @property
-    def next_step(self) -> str:
-        """The node's advice, with the commands for this devnet."""
-        return self._advice
 
 
 def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:

@@ -61,8 +61,10 @@ def test_init_and_status_of_a_node_without_its_data_name_the_page_that_helps(
     SingleNode(tmp_path).discard()
     delete(tmp_path / "data")
     init = ("init", "--id", "utility-1", "--genesis", "genesis.json", "--dir", ".")
-    for words in (init, ("status", "--config", "node.toml")):
-        assert "docs/operations/replace.md" in user.fail("DATA_MISSING", "node", *words)
+    assert "docs/operations/replace.md" in user.fail("DATA_MISSING", "node", *init)
+    status = user.fail("DATA_MISSING", "node", "status", "--config", "node.toml")
+    assert "docs/operations/replace.md" in status
+    assert steps_in(status)[0] is Step.MAKE_REPLACEMENT
     assert not (tmp_path / "data").exists()
 
 

@@ -7,13 +7,15 @@ CALLERS: dict[Code, Entry] = {
     Code.TOKEN_MISSING: Entry(
         "The request does not say who is asking, because no key signed it",
         'Name your key file: put the line key = "FILE" at the top of your profile, or use'
-        " identity= in the Python SDK. Other gRPC clients send a signed read token.",
+        " --key with the node commands, or identity= in the Python SDK. Other gRPC clients send a"
+        " signed read token.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_REFUSED: Entry(
         "The node cannot confirm who is asking",
-        "Use a key that an admin of your member has registered, and this ledger's profile. A"
-        " program that makes its own tokens needs one for each ledger, node and method.",
+        "Use a key that an admin of your member has registered (the new one, if it was changed),"
+        " and this ledger's profile. A program that makes its own tokens needs one for each ledger,"
+        " node and method.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_EXPIRED: Entry(

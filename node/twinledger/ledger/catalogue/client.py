@@ -58,8 +58,8 @@ CLIENT: dict[Code, Entry] = {
     ),
     Code.NOT_DRAINED: Entry(
         "The node is not safe to stop yet",
-        "It is still finishing its work: ask again, or put it back into service with "
-        f"{Step.UNDO_DRAIN}.",
+        "If other nodes are down, have them started first. Ask again, or put it back into service "
+        f"with {Step.UNDO_DRAIN}.",
         STATE,
     ),
 }

@@ -172,6 +172,7 @@ class OperatorService:
         if self.replica.core.leader is None:
             warnings.append(
                 "No leader is known: nothing is ordered until a majority of nodes are connected."
+                " If too many are lost for good, see docs/operations/quorum-loss.md."
             )
         warnings += self.monitors.leader.warnings()
         warnings += clock_warnings(clock).values()
