@@ -17,6 +17,7 @@ from starlette.responses import JSONResponse, Response
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror.web.origins import is_for_api
 
 AAS_PREFIX: Final = "/aas/"
 
@@ -127,11 +128,13 @@ async def _not_routed(request: HTTPConnection, error: HTTPException) -> Response
         return error_response(error.__cause__, path)
     if error.status_code == HTTPStatus.NOT_FOUND:
         return error_response(LedgerError(Code.URL_NOT_FOUND), path)
-    detail = error.detail
+    detail, headers = error.detail, dict(error.headers or {})
     if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
         detail = (
             f"this address takes no {request.scope['method']}; to change anything, post a signed"
             " transaction (docs/rest.md)"
         )
+        if is_for_api(request.scope) and headers.get("Allow") == "GET":
+            headers["Allow"] = "GET, HEAD"  # the guard answers HEAD, so no route knows of it
     body = _body_at(path, LedgerError(Code.BAD_REQUEST, detail))
-    return JSONResponse(body, error.status_code, error.headers)
+    return JSONResponse(body, error.status_code, headers)

@@ -133,6 +133,11 @@ def test_answers_cannot_be_framed_sniffed_stored_or_shared(served):
         assert "Access-Control-Allow-Origin" not in headers
 
 
+def test_a_refused_method_is_answered_with_all_that_the_address_takes(served):
+    assert served.request("DELETE", "/api/v1/twins").headers["Allow"] == "GET, HEAD"
+    assert served.get("/api/v1/transactions").headers["Allow"] == "POST"
+
+
 def test_the_errors_of_the_framework_have_the_form_of_all_others(served):
     assert refusal(served.get("/api/none")) == (404, "URL_NOT_FOUND")
     assert refusal(served.request("DELETE", WHO)) == (405, "BAD_REQUEST")
