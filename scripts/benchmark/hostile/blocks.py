@@ -570,7 +570,9 @@ def _full_block(chain: Chain, attack: Attack) -> list[bytes]:
 
 def _append(chain: Chain, transactions: Sequence[bytes]) -> Execution:
     (done,) = chain.extend([(EntryKind.BLOCK, _body(chain, transactions))])
-    failed = [each for each in map(Receipt.decode, done.receipts) if not each.committed]
+    # Replaced records count as work, so the end of a full block may be left over.
+    executed = done.receipts[: len(done.receipts) - len(done.left_over)]
+    failed = [each for each in map(Receipt.decode, executed) if not each.committed]
     if failed:
         raise click.ClickException(f"{len(failed)} refused, the first with {failed[0].outcome}")
     return done
