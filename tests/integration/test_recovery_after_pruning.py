@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, Chain, admin_of
-from tests.integration.test_quorum_loss import make_join, run
+from tests.integration.commands import answer
+from tests.integration.test_quorum_loss import make_join
 from tests.integration.test_state_sync import (
     eventually,
     folder_for,
@@ -45,7 +46,7 @@ def backup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         try:
             stores = runners[0].live.resources.stores
             await eventually(lambda: stores.log.oldest > 20 and stores.heads.newest is not None)
-            await asyncio.to_thread(run, *back_up)
+            await asyncio.to_thread(answer, *back_up)
         finally:
             await asyncio.gather(*(runner.stop() for runner in runners))
 
@@ -71,22 +72,22 @@ def test_the_members_recover_from_the_backup_of_a_node_that_has_pruned(
     recover, data = ("consortium", "recover"), ("--data", backup)
     file, statement, profile = (tmp_path / name for name in ("recovery", "statement", "profile"))
     key = ("--key", tmp_path / "utility.admin.key")
-    run(*recover, "statement", *data, *key, "--out", statement)
+    answer(*recover, "statement", *data, *key, "--out", statement)
     joins = [word for name in MEMBERS for word in ("--join", make_join(name, tmp_path, tmp_path))]
-    chain = run(*recover, "draft", file, *data, "--statement", statement, *joins)["chain_id"]
+    chain = answer(*recover, "draft", file, *data, "--statement", statement, *joins)["chain_id"]
     for name in MEMBERS:
-        run(*recover, "sign", file, "--key", tmp_path / f"{name}.admin.key")
+        answer(*recover, "sign", file, "--key", tmp_path / f"{name}.admin.key")
     for node, given in zip(fresh, (data, ()), strict=True):
         genesis = ("--genesis", backup / "genesis.json")
-        run(*recover, "apply", file, "--dir", node.folder, *genesis, *given)
+        answer(*recover, "apply", file, "--dir", node.folder, *genesis, *given)
         node.start()
-    run(*recover, "profile", file, "--out", profile, *key)
+    answer(*recover, "profile", file, "--out", profile, *key)
 
     def writes_and_proves(name: str) -> None:
         proof, where = tmp_path / f"{name}.proof", ("--profile", profile, "--timeout", 120)
         update = '{"operation": "update", "twin": "pump-7", "set": {"flow": 1.0}}'
-        run("tx", "submit", "-", "--receipt", proof, "--node", "maker-2", *where, text=update)
-        proven = run("verify", proof, "--chain-id", chain)
+        answer("tx", "submit", "-", "--receipt", proof, "--node", "maker-2", *where, text=update)
+        proven = answer("verify", proof, "--chain-id", chain)
         assert proven["head"]["origin"] == f"twinledger/{chain}/epoch-1"
 
     writes_and_proves("first")
