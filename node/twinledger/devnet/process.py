@@ -307,8 +307,9 @@ def _start_of(pid: int) -> str | None:
         return None
     # The command name is in parentheses and may contain anything; the later fields are plain.
     fields = text.rpartition(")")[2].split()
-    state, started = fields[0], fields[19]
-    return None if state in "ZX" else started
+    state, threads, started = fields[0], int(fields[17]), fields[19]
+    # The state is the first thread's. Another that still waits for the disk keeps the files locked.
+    return None if state in "ZX" and threads <= 1 else started
 
 
 def _reap(pid: int) -> None:

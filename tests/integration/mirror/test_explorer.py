@@ -271,7 +271,8 @@ def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
 @pytest.mark.full
 def test_a_long_number_stays_on_one_line(site, page):
     gauge = op.create_twin("gauge-1", set={"bar": 4.513396618521503}, observed_at=words.now_us())
-    site.mirror.wait_for(aside(submit, site.mirror.layout, gauge).height)
+    height = aside(submit, site.mirror.layout, gauge).height
+    until(lambda: _height(site.mirror) >= height, "the gauge is mirrored")
     page.set_viewport_size({"width": 1100, "height": 800})
     site.open(page, "/twins/gauge-1")
     number = card(page, "Values").locator(".value")

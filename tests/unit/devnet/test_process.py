@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.ledger.refusals import refused
+from tests.user import until
 from twinledger.client import Code, LedgerError
 from twinledger.devnet import process
 from twinledger.devnet.process import NodeProcess
@@ -151,3 +152,16 @@ def test_the_tail_of_a_log_is_displayed(node: NodeProcess) -> None:
     node.log.write_text("early\n" + "x" * process._LOG_TAIL_BYTES + "\nlate\n")
     assert node.log_tail().endswith("late\n")
     assert "early" not in node.log_tail()
+
+
+def test_a_process_runs_until_its_last_thread_has_ended() -> None:
+    """After SIGKILL a thread that waits for the disk outlives the first, and so do the locks."""
+    second = "threading.Thread(target=time.sleep, args=(600,)).start()"
+    program = f"import ctypes, threading, time; {second}; ctypes.CDLL(None).pthread_exit(0)"
+    with subprocess.Popen([sys.executable, "-c", program]) as child:
+        try:
+            stat = Path(f"/proc/{child.pid}/stat")
+            until(lambda: ") Z " in stat.read_text(), "the first thread has ended")
+            assert process.Process(child.pid, started(child.pid)).runs
+        finally:
+            child.kill()
