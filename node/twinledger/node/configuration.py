@@ -1,12 +1,14 @@
 """The node's own settings: one TOML file, checked before anything is opened."""
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
 
 from pydantic import Field, NonNegativeInt, RootModel, StringConstraints
 
 from twinledger.files.settings import Section, read_settings
+from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
@@ -168,7 +170,18 @@ def load(path: Path) -> Configuration:
         )
     configuration = _with_absolute_paths(configuration, path.resolve().parent)
     _require_content_apart(configuration, path)
+    if os.geteuid() == 0:
+        for each in (path.absolute().parent, path, configuration.node.data_dir):
+            _require_owned_by_root(each)
     return configuration
+
+
+def _require_owned_by_root(path: Path) -> None:
+    """Refuses a path of another user, whose links could make root overwrite any file."""
+    with errors_naming(path), suppress(FileNotFoundError, NotADirectoryError):
+        if user := path.stat().st_uid:
+            detail = f"{path} belongs to another user; run this with sudo -u '#{user}', not as root"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
 def _require_content_apart(configuration: Configuration, path: Path) -> None:

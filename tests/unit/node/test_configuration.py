@@ -1,5 +1,6 @@
 """Settings are checked before anything is opened, and every fault names its key."""
 
+import os
 import re
 import subprocess
 import sys
@@ -65,6 +66,22 @@ def test_a_mistyped_key_is_named(tmp_path):
     path = tmp_path / "node.toml"
     path.write_text(BAD["an unknown key"])
     with pytest.raises(LedgerError, match="max_transaction"):
+        load(path)
+
+
+@pytest.mark.parametrize("name", [".", "node.toml", "data"])
+def test_root_is_refused_the_node_of_another_user_and_told_to_become_that_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    path = tmp_path / "node.toml"
+    path.write_text(GOOD)
+    (tmp_path / "data").mkdir()
+    user = os.geteuid() or 4711
+    os.chown(tmp_path / name, user, -1)
+    monkeypatch.setattr(os, "geteuid", lambda: user)
+    load(path)
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    with refused(Code.CONFIG_INVALID, f"sudo -u '#{user}'"):
         load(path)
 
 

@@ -37,7 +37,7 @@ def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Co
     after = judge_content(recovery, consortium, chain_id)
     signed, needed = len(signers(recovery, consortium)), witness_set(consortium).quorum
     if signed < needed:
-        raise LedgerError(Code.RECOVERY_QUORUM, f"{signed} members signed, {needed} must")
+        raise LedgerError(Code.RECOVERY_QUORUM, f"signed by {signed} of the {needed} needed")
     if signed > needed:
         raise LedgerError(Code.RECOVERY_SEALED, f"{signed} members signed, exactly {needed} must")
     return after

@@ -8,7 +8,6 @@ name has no effect once the ledger has removed the member and its node has left 
 
 import asyncio
 import logging
-import os
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -55,10 +54,6 @@ def change(folder: Path, member: str, *, undo: bool = False) -> frozenset[str]:
     with as_storage_failure(f"write {_FILE}"), durable.locked(folder):
         names = read(folder) - {member} if undo else read(folder) | {member}
         write_durably(folder / _FILE, "".join(f"{name}\n" for name in sorted(names)).encode())
-        if os.geteuid() == 0:
-            # The node may run as another user, who cannot read what root wrote with a strict umask.
-            owner = folder.stat()
-            os.chown(folder / _FILE, owner.st_uid, owner.st_gid)
     return names
 
 

@@ -58,7 +58,7 @@ def test_a_quorum_of_members_opens_the_next_epoch_with_fresh_nodes_that_vote():
 
 
 def test_with_fewer_signatures_it_is_refused_and_a_new_genesis_is_advised():
-    with refused(Code.RECOVERY_QUORUM, "2 members signed, 3 must"):
+    with refused(Code.RECOVERY_QUORUM, "signed by 2 of the 3 needed"):
         judge(signed(FILE, "ab"), FOUR, CHAIN)
     assert "genesis create" in CATALOGUE[Code.RECOVERY_QUORUM].next_step
     assert missing(signed(FILE, "ab"), FOUR) == 1

@@ -1,6 +1,5 @@
 """An operator shuts a member out, at once and across restarts, and sees which nodes remain."""
 
-import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -124,17 +123,6 @@ async def test_a_file_that_cannot_be_read_changes_nothing_and_ends_no_node(tmp_p
     (tmp_path / "shut-out").mkdir()
     shutting_out.look()
     assert shutting_out.members == [THEIRS]
-
-
-def test_a_file_written_by_root_is_given_to_the_folders_owner(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    given = list[object]()
-    monkeypatch.setattr(os, "geteuid", lambda: 0)
-    monkeypatch.setattr(os, "chown", lambda *args: given.append(args))
-    change(tmp_path, THEIRS)
-    owner = tmp_path.stat()
-    assert given == [(tmp_path / "shut-out", owner.st_uid, owner.st_gid)]
 
 
 def test_changes_at_the_same_time_are_all_kept(tmp_path: Path) -> None:
