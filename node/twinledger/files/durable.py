@@ -19,7 +19,7 @@ def create(path: Path, content: bytes, mode: int = _MODE) -> None:
     Raises:
         OSError: FileExistsError if the name is in use; any other if the disk refused.
     """
-    _write(path, content, os.O_EXCL, mode)
+    _write(path, content, mode)
     try:
         sync_directory(path.parent)
     except BaseException:
@@ -50,10 +50,10 @@ def replace(
         mode = 0o600 if private else stat.S_IMODE(path.stat().st_mode) & _MODE
     except FileNotFoundError:
         mode = None
-    _write(temporary, content, os.O_TRUNC if sole_writer else os.O_EXCL, mode or _MODE)
+    if sole_writer:
+        temporary.unlink(missing_ok=True)  # left by a crash, or a link to somebody else's file
+    _write(temporary, content, mode or _MODE, exact=mode is not None)
     try:
-        if mode is not None:
-            temporary.chmod(mode)  # whatever the umask is
         temporary.replace(path)
     except BaseException:
         _discard(temporary)
@@ -89,10 +89,12 @@ def sync_directory(path: Path) -> None:
         os.close(descriptor)
 
 
-def _write(path: Path, content: bytes, flags: int, mode: int) -> None:
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | flags, mode)
+def _write(path: Path, content: bytes, mode: int, *, exact: bool = False) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     try:
         with os.fdopen(descriptor, "wb") as file:
+            if exact:
+                os.fchmod(descriptor, mode)  # whatever the umask is
             file.write(content)
             file.flush()
             os.fsync(descriptor)

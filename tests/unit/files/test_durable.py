@@ -3,6 +3,7 @@
 import errno
 import os
 import stat
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -102,7 +103,17 @@ def test_two_writers_at_once_do_not_share_a_temporary_file(tmp_path, monkeypatch
     assert (tmp_path / "x").read_bytes() == b"first"
 
 
-def test_a_sole_writer_reuses_the_temporary_file_that_a_crash_left(tmp_path: Path) -> None:
+@pytest.mark.parametrize("link", [Path.symlink_to, Path.hardlink_to])
+def test_a_link_in_place_of_the_temporary_file_is_not_written_through(
+    tmp_path: Path, link: Callable[[Path, Path], None]
+) -> None:
+    (tmp_path / "other").write_bytes(b"precious")
+    link(tmp_path / "x.new", tmp_path / "other")
+    durable.replace(tmp_path / "x", b"new", sole_writer=True)
+    assert [(tmp_path / name).read_bytes() for name in ("x", "other")] == [b"new", b"precious"]
+
+
+def test_a_sole_writer_removes_the_temporary_file_that_a_crash_left(tmp_path: Path) -> None:
     (tmp_path / "x.new").write_bytes(b"half of something longer")
     durable.replace(tmp_path / "x", b"new", sole_writer=True)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"x": b"new"}
