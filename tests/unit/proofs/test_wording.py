@@ -30,6 +30,7 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import legible_quote
+from twinledger.ledger.values import to_wire
 from twinledger.proofs.building.histories import history_claim
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
@@ -40,6 +41,7 @@ from twinledger.proofs.wording.operations import ACTIONS, complete, describe
 from twinledger.proofs.wording.phrases import moment, value
 from twinledger.twins.reading import relationships
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.telemetry_pb2 import Batch, Record
 
 DAY = "22 November 2026"
 NOW = f"{DAY} at 00:00:00 UTC"
@@ -247,3 +249,23 @@ def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():
     absent = LEAF_WORDS["property"].absent
     assert "stored under a shorter name" in absent("pump-7", "reported/limits/low")
     assert "shorter name" not in absent("pump-7", "reported/limits")
+
+
+@pytest.mark.parametrize(
+    ("batches", "words"),
+    [
+        ([Batch(times_us=[0], doubles=[3.6])], "1 sample of t's s with the value 3.6 (dated"),
+        ([Batch(times_us=[0], ints=[0])], "1 sample of t's s with the value 0 (dated"),
+        ([Batch(times_us=[0], values=[to_wire("on")])], 'with the value "on" (dated'),
+        ([Batch(times_us=[0], ints=[1])] * 2, "2 samples of t's s (dated"),
+        ([Batch(times_us=[0], ints=[1], doubles=[2.0])], "1 sample of t's s (dated"),
+        ([Batch(times_us=[0])], "1 sample of t's s (dated"),
+    ],
+)
+def test_a_single_sample_is_named_with_its_value_if_it_has_exactly_one(
+    batches: list[Batch], words: str
+) -> None:
+    operation = Operation(record=Record(twin_id="t", batches=batches))
+    for batch in operation.record.batches:
+        batch.series = "s"
+    assert words in describe(operation, done=True)

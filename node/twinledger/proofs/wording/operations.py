@@ -186,19 +186,22 @@ def _transfer(message: operation_pb2.TransferTwin) -> Actions:
 
 
 def _record(message: telemetry_pb2.Record) -> Actions:
-    times_us: dict[str, list[int]] = {}
+    merged: dict[str, telemetry_pb2.Batch] = {}
     for batch in message.batches:
-        times_us.setdefault(batch.series, []).extend(batch.times_us)
-    if not times_us or not all(times_us.values()):
+        merged.setdefault(batch.series, telemetry_pb2.Batch()).MergeFrom(batch)
+    if not merged or not all(each.times_us for each in merged.values()):
         raise LedgerError(Code.BAD_BATCH)
-    return [(Verb.RECORD, _samples(message.twin_id, *each)) for each in times_us.items()]
+    return [(Verb.RECORD, _samples(message.twin_id, each)) for each in merged.values()]
 
 
-def _samples(twin_id: str, series: str, times_us: list[int]) -> str:
-    first, last = moment(min(times_us)), moment(max(times_us))
+def _samples(twin_id: str, batch: telemetry_pb2.Batch) -> str:
+    first, last = moment(min(batch.times_us)), moment(max(batch.times_us))
     dates = first if first == last else f"from {first} to {last}"
-    count = plural(len(times_us), "sample")
-    return f"{count} of {name(twin_id)}'s {name(series)} (dated {dates})"
+    phrase = f"{plural(len(batch.times_us), 'sample')} of {name(twin_id)}'s {name(batch.series)}"
+    if len(batch.times_us) == len(batch.doubles) + len(batch.ints) + len(batch.values) == 1:
+        others = [values.from_wire(each, _ANY_DEPTH) for each in batch.values]
+        phrase += f" with the value {value((*batch.doubles, *batch.ints, *others)[0])}"
+    return f"{phrase} (dated {dates})"
 
 
 def _send(message: operation_pb2.SendCommand) -> Actions:
