@@ -2,8 +2,8 @@
 
 Two guarantees: a crash or power cut loses nothing that was acknowledged, and data that the disk
 lost or changed is detected before the node acts on it. Log and chain are separate LevelDB stores.
-The log is synced before anything is acknowledged. The chain is never synced, because it is derived
-from the log and can be replayed from it.
+The log is synced before anything is acknowledged. No block of the chain waits for a sync, because
+the chain is derived from the log and can be replayed from it.
 
 This package never makes decisions, retries a failed write, repairs damage by guessing, uses the
 network, or waits. Every problem is a LedgerError (DATA_DAMAGED, DATA_IN_USE, FORMAT_UNKNOWN) or a

@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
+import plyvel
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
@@ -16,7 +17,7 @@ from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots.fetching import SnapshotFetcher
-from twinledger.storage.chain.records import receipts_key
+from twinledger.storage.chain.records import header_key, receipts_key
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore
@@ -182,6 +183,18 @@ def test_a_lost_chain_is_rebuilt_from_the_nodes_own_snapshot(
     with pytest.raises(LedgerError, match="no longer reaches back") as raised:
         state(behind)
     assert raised.value.code is Code.DATA_DAMAGED
+
+
+def test_a_chain_with_a_hole_is_rebuilt_from_the_nodes_own_snapshot(
+    grown: Chain, taken: SnapshotFiles, behind: Path
+) -> None:
+    commit_switch(behind, prepared(grown, taken, behind))
+    assert state(behind) == NEW
+    with plyvel.DB(str(behind / "chain")) as database:
+        database.delete(header_key(110))
+    chain = Chain.open(behind)
+    assert (chain.height, chain.stores.chain.header(110)) == (120, grown.stores.chain.header(110))
+    chain.close()
 
 
 def test_consensus_gets_the_snapshot_that_replaces_the_log(

@@ -1,6 +1,5 @@
 """LevelDB's errors become typed errors, and no write follows a failed one."""
 
-import errno
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +9,6 @@ import pytest
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.storage.disk import database as database_module
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REPLACE_NODE, FailureExit, StorageFailure
 
@@ -146,37 +144,39 @@ def test_a_file_that_cannot_be_opened_is_no_failed_disk_and_the_write_can_be_rep
     assert "Too many open files" in message
 
 
-def test_a_failed_sync_of_the_folder_is_a_failure(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    database = opened(tmp_path / "x", create=True)
+NO_FILE_FOR_A_TABLE = """
+import os, resource, sys
+from pathlib import Path
+from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import REPLACE_NODE, OutOfFiles, StorageFailure
 
-    def broken(_path: Path) -> None:
-        raise OSError(errno.EIO, "Input/output error")
+database = Database(Path(sys.argv[1]), REPLACE_NODE, create=True, cache_bytes=1 << 20)
+database.write([(b"a", b"b")], sync=False)
+os.close(0)  # the only descriptor below the limit: the new log takes it, and the table gets none
+before = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (3, before[1]))
+database.reclaim(b"a", b"b")
+resource.setrlimit(resource.RLIMIT_NOFILE, before)
+try:
+    database.write([(b"c", b"d")], sync=False)
+except StorageFailure as failure:
+    print(isinstance(failure, OutOfFiles), failure.code, int(failure.exit_code), failure.sentence)
+"""
 
-    monkeypatch.setattr(database_module, "sync_directory", broken)
-    (tmp_path / "x" / "new").touch()
-    with pytest.raises(StorageFailure) as raised:
-        database.write([(b"a", b"b")], sync=True)
-    assert (raised.value.full, raised.value.code) == (False, "DISK_FAILED")
-    with pytest.raises(StorageFailure):
-        database.write([(b"a", b"b")], sync=False)
-    database.close()
 
-
-def test_new_names_are_synced_once_leveldb_changed_files(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    database = opened(tmp_path / "x", create=True)
-    synced = list[Path]()
-    monkeypatch.setattr(database_module, "sync_directory", synced.append)
-    database.write([(b"a", b"b")], sync=True)
-    assert synced == []
-    (tmp_path / "x" / "new").touch()
-    database.write([(b"a", b"b")], sync=True)
-    database.write([(b"a", b"b")], sync=True)
-    assert synced == [tmp_path / "x"]
-    database.close()
+def test_a_write_is_not_repeated_once_leveldbs_own_thread_ran_out_of_files(tmp_path: Path) -> None:
+    """LevelDB then fails every write, however many files are free."""
+    ran = subprocess.run(
+        [sys.executable, "-c", NO_FILE_FOR_A_TABLE, str(tmp_path / "x")],
+        env={"PYTHONPATH": ":".join(sys.path)},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    repeatable, code, exit_code, message = ran.stdout.strip().split(maxsplit=3)
+    assert ".ldb: Too many open files" in message
+    assert (repeatable, code, int(exit_code)) == ("False", "OUT_OF_FILES", FailureExit.FULL)
 
 
 def test_a_store_is_opened_by_one_process_at_a_time(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from scripts.benchmark.chain import Chain
 from twinledger.consensus import EntryKind, Index, Persist, Term, make_entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.storage.chain import holes
 from twinledger.storage.disk.database import View
 from twinledger.storage.log.records import entry_key
 
@@ -40,6 +41,7 @@ def records_read(monkeypatch: pytest.MonkeyPatch) -> Callable[[Path], int]:
             read.append(key)
             yield key, value
 
+    monkeypatch.setattr(holes, "CHECKED_HEIGHTS", 20)
     monkeypatch.setattr(View, "get", noted_get)
     monkeypatch.setattr(View, "scan", noted_scan)
 

@@ -1,15 +1,16 @@
 """Blocks and agreed state on disk, derived from the log.
 
 All changes of a block go into one write batch together with the applied height, so the state is
-always at the height that it claims (etcd v3.5 wrote the two separately and diverged). Nothing here
-is synced: a power cut leaves a consistent earlier height, and the later blocks are replayed from
-the log. Block bodies are not copied; they stay in the log.
+always at the height that it claims (etcd v3.5 wrote the two separately and diverged). No block
+waits for a sync: a power cut leaves an earlier height, and the later blocks are replayed from the
+log. If it leaves a hole instead (``holes``), the chain is rebuilt. Bodies stay in the log.
 
 Old states are pruned in order of height, each by the list of stale records that its block left. A
 block prunes at most two heights, so its work is bounded by the writes of two blocks. If the
 operator lowers the number of kept heights, the chain catches up while it runs.
 """
 
+import logging
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -27,6 +28,7 @@ from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
+from twinledger.storage.chain.holes import discard, finish_discarding, first_missing_height
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -66,6 +68,8 @@ GENERATION_BYTES: Final = 16 << 20
 """The cache holds two generations, each of this size and one record more."""
 _ENTRY_BYTES: Final = 160
 """The memory of a cached record besides its key and value."""
+
+logger = logging.getLogger(__name__)
 
 
 class ParentState:
@@ -239,6 +243,8 @@ class ChainStore(ChainReader):
     def height_in(path: Path) -> int | None:
         """Returns the applied height of the chain in a folder, or None if it has none.
 
+        A chain with a hole has none: it must be rebuilt like one that is missing.
+
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
             StorageFailure: the disk failed or is full.
@@ -248,9 +254,19 @@ class ChainStore(ChainReader):
         database = open_database(path)
         try:
             record = database.get(APPLIED_KEY)
-            return None if record is None else decode_height(record)
+            if record is None:
+                return None
+            applied = decode_height(record)
+            missing = first_missing_height(database, applied)
         finally:
             database.close()
+        if missing is None:
+            return applied
+        logger.warning(
+            "the chain lost a block and must be rebuilt",
+            extra={"missing_height": missing, "height": applied},
+        )
+        return None
 
     @classmethod
     def open(
@@ -265,7 +281,8 @@ class ChainStore(ChainReader):
         """Opens the chain, and checks it for consistency and against the log.
 
         If the whole folder is missing and the log still begins at 1, an empty chain is created, to
-        be replayed. That is why the operator of a damaged chain is advised to move it away.
+        be replayed. That is why the operator of a damaged chain is advised to move it away. A
+        chain with a hole is discarded for the same purpose.
 
         `kept_heights` is the number of heights before the newest whose state can be proven.
         `kept_changes_bytes` is the budget for the records that the newest blocks changed.
@@ -274,16 +291,22 @@ class ChainStore(ChainReader):
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
             StorageFailure: the disk failed or is full.
         """
+        finish_discarding(path)
         if log.oldest == 1 and not folder_exists(path):
             cls.create(path)
         database = open_database(path)
         try:
             store = cls(database, log, kept_heights, kept_changes_bytes, check_read)
-            store._check(log)
+            whole = store._check(log)
         except BaseException:
             database.close()
             raise
-        return store
+        if whole:
+            return store
+        database.close()
+        discard(path)
+        cls.create(path)
+        return cls(open_database(path), log, kept_heights, kept_changes_bytes, check_read)
 
     @property
     def applied_height(self) -> int | None:
@@ -368,20 +391,27 @@ class ChainStore(ChainReader):
         """Closes the files. Closing twice is harmless."""
         self._database.close()
 
-    def _check(self, log: LogStore) -> None:
+    def _check(self, log: LogStore) -> bool:
+        """Returns False for a hole that the log can fill. Raises for any other damage."""
         self._applied = super().applied_height
         if self._applied is None:
             if self._database.last_key(b"", b"\xff") is not None:
                 raise damaged("The chain does not record its height", REBUILD_CHAIN)
-            return
+            return True
         if self._applied > log.last_index():
             raise damaged(
                 f"The log lost what it acknowledged: it ends at index {log.last_index()}, "
                 f"but height {self._applied} was executed",
                 REPLACE_NODE,
             )
+        missing = first_missing_height(self._database, self._applied)
+        if missing is not None:
+            if log.oldest == 1:
+                return False
+            raise damaged(f"The header at height {missing} is missing", REBUILD_CHAIN)
         self._check_head(self._applied, log)
         self._check_trees(self._applied)
+        return True
 
     def _check_head(self, height: int, log: LogStore) -> None:
         """Checks that the newest header follows its parent and matches the log."""

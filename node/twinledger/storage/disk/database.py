@@ -3,8 +3,9 @@
 Three facts about LevelDB shape this file. Without paranoid_checks, one flipped bit silently leaves
 a hole in the middle of the data. With create_if_missing, a store that lost its CURRENT file opens
 empty. A failed write may leave half a record in LevelDB's log, and the next write would be appended
-after it; so no write is allowed after the first failure. The exception is too many open files,
-because that fails before anything is written.
+after it; so no write is allowed after the first failure. The exception is a new log that cannot be
+opened for too many open files, because that fails before anything is written. Any other file is
+opened by LevelDB's own thread, whose first error fails all later writes (db_impl.cc, bg_error_).
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -14,9 +15,16 @@ from typing import Any, Final
 import plyvel
 
 from twinledger.files import paths
-from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.failure import OutOfFiles, Remedy, StorageFailure, damaged, os_failure
+from twinledger.storage.disk.failure import (
+    FileLimitReached,
+    OutOfFiles,
+    Remedy,
+    StorageFailure,
+    damaged,
+    os_failure,
+)
+from twinledger.storage.disk.write_ahead import WriteAheadLogs
 
 Changes = Iterable[tuple[bytes, bytes | None]]
 """Keys with their new values, in order; None deletes."""
@@ -25,6 +33,7 @@ CheckRead = Callable[[int], None]
 """Called at each read of a snapshot with the bytes that a scan returned. Raises to abort."""
 
 _NO_MORE_FILES: Final = ("Too many open files",)
+_NO_NEW_LOG: Final = ".log: Too many open files"
 _NO_ROOM: Final = ("No space left on device", "Disk quota exceeded")
 _MISSING: Final = ("No such file or directory", "does not exist")
 WRITE_BUFFER_BYTES: Final = 8 << 20
@@ -152,14 +161,16 @@ class Database(View):
         except plyvel.Error as error:
             raise _translated(error, path.name, remedy, "open") from error
         super().__init__(source, path.name, remedy)
-        self._path = path
         self._write_buffer_bytes = write_buffer_bytes
         self._failure: StorageFailure | LedgerError | None = None
-        self._directory_time_ns = 0
-        self._sync_names()
+        try:
+            self._logs = WriteAheadLogs(path)
+        except OSError as error:
+            source.close()
+            raise os_failure(f"sync the store '{path.name}'", error) from error
 
     def write(self, changes: Changes, *, sync: bool) -> None:
-        """Writes all the changes or none. With `sync` they are durable when this returns.
+        """Writes all the changes or none. With `sync` they and all earlier ones are durable.
 
         Raises:
             OutOfFiles: a file could not be opened; the same may be written again.
@@ -175,12 +186,17 @@ class Database(View):
                     delete(key)
                 else:
                     put(key, value)
+            self._logs.before_write()
             batch.write()
-            if sync:
-                self._sync_names()
+            self._logs.after_write()
         except plyvel.Error as error:
-            raise self._remembered(self._translated(error, "write to")) from error
-        except StorageFailure as failure:
+            failure = self._translated(error, "write to")
+            if isinstance(failure, OutOfFiles) and _NO_NEW_LOG not in failure.sentence:
+                failure = FileLimitReached(failure.sentence)
+            raise self._remembered(failure) from error
+        except OSError as error:
+            raise self._remembered(os_failure(f"sync the store '{self._name}'", error)) from error
+        except StorageFailure as failure:  # from reading the changes
             raise self._remembered(failure) from failure.__cause__
 
     def _remembered(self, failure: StorageFailure | LedgerError) -> StorageFailure | LedgerError:
@@ -216,16 +232,7 @@ class Database(View):
     def close(self) -> None:
         """Closes the files. Closing twice is harmless."""
         self._source.close()
-
-    def _sync_names(self) -> None:
-        """Syncs the folder if LevelDB created or removed a file: it syncs only file contents."""
-        try:
-            changed_ns = self._path.stat().st_mtime_ns
-            if changed_ns != self._directory_time_ns:
-                sync_directory(self._path)
-                self._directory_time_ns = changed_ns
-        except OSError as error:
-            raise os_failure(f"sync the folder {self._name}", error) from error
+        self._logs.close()
 
 
 def folder_exists(path: Path) -> bool:

@@ -77,8 +77,11 @@ class StorageFailure(Exception):  # noqa: N818 - not an error of the caller's
         return FailureExit.FULL if self.full else FailureExit.BROKEN
 
 
-class OutOfFiles(StorageFailure):
-    """The process or the machine has reached its limit of open files. Nothing was written."""
+class FileLimitReached(StorageFailure):
+    """The process or the machine has reached its limit of open files.
+
+    Unless it is an OutOfFiles, a store accepts no more writes until it is opened again.
+    """
 
     def __init__(self, sentence: str) -> None:
         super().__init__(sentence, full=False)
@@ -100,6 +103,10 @@ class OutOfFiles(StorageFailure):
     def exit_code(self) -> FailureExit:
         """The process's exit code."""
         return FailureExit.FULL
+
+
+class OutOfFiles(FileLimitReached):
+    """A file could not be opened. Nothing was written, and the call may be repeated."""
 
 
 def os_failure(action: str, error: OSError) -> StorageFailure:

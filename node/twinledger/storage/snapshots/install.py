@@ -60,6 +60,7 @@ from twinledger.storage.chain.records import (
 from twinledger.storage.chain.store import open_database
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import Database, View
+from twinledger.storage.disk.failure import FileLimitReached, OutOfFiles
 from twinledger.storage.snapshots.content import (
     CONSORTIUMS,
     HEADERS,
@@ -115,6 +116,8 @@ def install_chain(
         raise snapshot_invalid(error.detail) from error
     except ValueError as error:
         raise snapshot_invalid("a record is not readable") from error
+    except FileLimitReached as failure:  # the next attempt makes a new store
+        raise OutOfFiles(failure.sentence) from failure
     finally:
         database.close()
 

@@ -8,7 +8,7 @@ from typing import Any
 import plyvel
 import pytest
 
-from tests.unit.storage.executing import Node
+from tests.unit.storage.executing import Node, transaction_id
 from tests.unit.storage.power import Edit, PowerSupply, flip_bit, newest, put, removed
 from tests.unit.storage.writing import create_log
 from twinledger.ledger.errors import Code, LedgerError
@@ -54,7 +54,8 @@ def test_one_flipped_bit_is_found_at_start(folder: Path, pattern: str, fraction:
 
 
 def test_one_flipped_bit_in_a_table_is_found_on_reading(folder: Path) -> None:
-    flip_bit(newest(folder / "chain", "*.ldb"), 30)
+    table = newest(folder / "chain", "*.ldb")
+    flip_bit(table, table.read_bytes().index(transaction_id(15, 0)))  # in the block's receipt
     node = Node(folder)
     with pytest.raises(LedgerError) as raised:
         [node.chain.receipts(height) for height in range(1, 30)]
@@ -69,7 +70,7 @@ def test_a_deleted_file_is_found(folder: Path, pattern: str) -> None:
 
 
 def test_a_deleted_log_file_takes_the_chain_back_as_a_whole(folder: Path) -> None:
-    """The chain is never synced, so this is what a power cut leaves: it is replayed."""
+    """No block waits for a sync, so this is what a power cut leaves: it is replayed."""
     newest(folder / "chain", "*.log").unlink()
     node = Node(folder)
     assert node.chain.applied_height == 29
@@ -121,7 +122,6 @@ def edited_header(**changes: Any) -> Edit:
         (edited_header(height=58), "does not follow its parent"),
         (edited_header(term=2), "height 59 is not the log's"),
         (removed(header_key(59)), "header at height 59 is missing"),
-        (removed(header_key(58)), "header at height 58 is missing"),
         (put(header_key(59), b"short"), "header at height 59 is not readable"),
         (put(header_key(58), bytes(185)), "does not follow its parent"),
         (removed(APPLIED_KEY), "does not record its height"),
