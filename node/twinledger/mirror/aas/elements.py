@@ -171,4 +171,6 @@ def _in_english(text: str) -> list[Json]:
 
 def extensions(**texts: str | None) -> Json:
     """Returns the attribute for what the ledger knows and AAS has no attribute for."""
-    return {"extensions": [{"name": name, "value": text} for name, text in texts.items() if text]}
+    # The type is optional in AAS, but without it the BaSyx Python SDK drops the whole element.
+    typed = [{"name": name, "valueType": "xs:string", "value": texts[name]} for name in texts]
+    return {"extensions": [each for each in typed if each["value"]]}

@@ -1,5 +1,7 @@
 """No twin makes an invalid document, or an answer without bounds."""
 
+import io
+import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -7,6 +9,7 @@ from typing import Any
 
 import pytest
 from aas_test_engines.file import check_json_data
+from basyx.aas.adapter.json import read_aas_json_file
 
 from tests.unit.execution.chain import START_US
 from tests.unit.ledger import wire
@@ -78,6 +81,12 @@ def test_odd_names_and_values_make_a_valid_document_and_none_is_lost(view: View)
     assert odd["long"] == {"contentType": "application/json"}
     (series,) = document["submodels"][7]["submodelElements"]
     assert [each["value"] for each in series["value"]] == ["1.0", "2.0"]
+
+
+def test_the_basyx_sdk_reads_odd_names_and_values_in_its_strict_mode(view: View):
+    document = repository.environment(view, [], [], with_concepts=True)
+    store = read_aas_json_file(io.StringIO(json.dumps(document)), failsafe=False)
+    assert len(store) == sum(map(len, document.values()))
 
 
 def test_only_a_time_that_xml_schema_lacks_becomes_a_string(view: View):

@@ -1,0 +1,34 @@
+"""The BaSyx Python SDK reads all that the mirror serves, in its strict mode."""
+
+import io
+import json
+
+from basyx.aas import model
+from basyx.aas.adapter.json import StrictAASFromJsonDecoder, read_aas_json_file
+
+from tests.integration.mirror.aas.plant import Plant
+
+
+def test_it_reads_the_whole_ledger_with_values_and_extensions(plant: Plant):
+    document = plant.get("/serialization")
+    store = read_aas_json_file(io.StringIO(json.dumps(document)), failsafe=False)
+    assert len(store) == sum(map(len, document.values()))
+    objects = {each.id: each for each in store}
+    shell = objects[plant.id("shell", "pump-7")]
+    assert shell.get_extension_by_name("owner").value == "utility"
+    properties = objects[plant.id("submodel", "pump-7/Properties")]
+    assert isinstance(properties, model.Submodel)
+    flow = properties.get_referable("flow")
+    assert isinstance(flow, model.Property)
+    assert (flow.value, flow.get_extension_by_name("key").value) == (12.5, "reported/flow")
+
+
+def test_it_reads_every_list(plant: Plant):
+    for path, kind in {
+        "/shells": model.AssetAdministrationShell,
+        "/submodels": model.Submodel,
+        f"{plant.submodel('pump-7/Properties')}/submodel-elements": model.SubmodelElement,
+    }.items():
+        result = json.loads(plant.request(path).text, cls=StrictAASFromJsonDecoder)["result"]
+        assert result
+        assert all(isinstance(each, kind) for each in result)
