@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,6 +16,10 @@ from twinledger.ledger.json_form import value_to_json
 
 _FORMULA_STARTS: Final = tuple("=+-@\uff1d\uff0b\uff0d\uff20")
 """A spreadsheet runs a cell that begins so, even in quotes. The last four are full-width forms."""
+_CELL_AFTER_BREAK: Final = re.compile(
+    rf"""(?<=[;\t\r\n])(?=(?:[^\S\t\r\n]|")*[{re.escape("".join(_FORMULA_STARTS))}])"""
+)
+"""A spreadsheet that splits at semicolons or tabs overlooks our quotes: a cell begins here too."""
 _EXACT_DOUBLE_MAX: Final = 2**53
 
 
@@ -101,7 +106,7 @@ def _csv_cell(cell: Any) -> str:
         case _:
             text = _as_text(cell).replace("\0", "\ufffd")  # many readers end a cell at U+0000
             guard = "'" if text.lstrip().startswith(_FORMULA_STARTS) else ""
-            return '"' + guard + text.replace('"', '""') + '"'
+            return '"' + guard + _CELL_AFTER_BREAK.sub("'", text).replace('"', '""') + '"'
 
 
 class Parquet:

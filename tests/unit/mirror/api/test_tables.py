@@ -2,6 +2,7 @@
 
 import csv
 import io
+import re
 from typing import Any
 
 import pyarrow.parquet as pq
@@ -17,20 +18,30 @@ def csv_rows(columns: list[Column], items: list[Any]) -> list[list[str]]:
     return list(csv.reader(io.StringIO(Csv(columns).write(items).decode(), newline="")))
 
 
-@pytest.mark.parametrize(
-    "text", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r\n=1", " =1", "\uff1d1"]
-)
+@pytest.mark.parametrize("text", ["=1+1", "+1", "-1", "@SUM(A1)", " =1", "\uff1d1"])
 def test_no_cell_and_no_heading_runs_as_a_formula(text: str):
     assert csv_rows([Column(text, Kind.VALUE, str)], [text]) == [[f"'{text}"], [f"'{text}"]]
 
 
+@pytest.mark.parametrize("separator", [";", "\t", "\n", "\r", "\r\n"], ids=repr)
+@pytest.mark.parametrize("formula", ["=6*7", "+1", "-1", "@A", "  =1", '"=1', "\uff1d1"])
+def test_no_part_of_a_text_runs_as_a_formula_where_quotes_are_overlooked(separator, formula):
+    for before in ("ok", ""):
+        text = f"{before}{separator}{formula}{separator}"
+        file = Csv([Column("n", Kind.INTEGER, len), Column(text, Kind.VALUE, str)]).write([text])
+        cells = [cell.lstrip(' "') for cell in re.split(r"[;\t\r\n]", file.decode())]
+        assert [cell for cell in cells if cell.endswith(formula[-2:])] == 2 * [
+            "'" + formula.replace('"', '""')
+        ]
+
+
 def test_csv_keeps_numbers_and_quotes_all_text():
-    items = [-1.5, 2**63 - 1, True, 'a;=b,"c"\n', "a\0b", {"k": b"hi"}]
+    items = [-1.5, 2**63 - 1, True, 'a;b,=c,"d"\n', "a\0b", {"k": b"hi"}]
     assert [cell for (cell,) in csv_rows([VALUE], items)[1:]] == [
-        *("-1.5", "9223372036854775807", "true", 'a;=b,"c"\n', "a\ufffdb"),
+        *("-1.5", "9223372036854775807", "true", 'a;b,=c,"d"\n', "a\ufffdb"),
         '{"k": {"$bytes": "aGk="}}',
     ]
-    assert Csv([VALUE]).write(["a;=b"]) == b'"value"\r\n"a;=b"\r\n'  # some locales split at ;
+    assert Csv([VALUE]).write(["a;b"]) == b'"value"\r\n"a;b"\r\n'  # some locales split at ;
 
 
 def test_a_time_beyond_the_calendar_has_only_its_microseconds():
