@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 
@@ -116,6 +116,44 @@ class Postgres:
             self._process.send_signal(signal.SIGQUIT)
             self._process.wait()
         shutil.rmtree(self._folder)
+
+
+@contextmanager
+def pgbouncer(server: Postgres, *settings: str) -> Iterator[str]:
+    """Runs PgBouncer in front of a server, and yields the address of an empty database there."""
+    import psycopg
+
+    from twinledger.devnet.creation import free_ports
+
+    program = shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer")
+    if program is None:
+        pytest.skip("PgBouncer is not installed: sudo apt-get install pgbouncer")
+    (port,) = free_ports(1)
+    url = server.new_database().replace(f":{server.port}/", f":{port}/")
+    files = {
+        "users": [f'"mirror" "{PASSWORD}"'],
+        "pgbouncer.ini": [
+            *("[databases]", f"* = host=127.0.0.1 port={server.port}", "[pgbouncer]"),
+            *("listen_addr = 127.0.0.1", f"listen_port = {port}", "unix_socket_dir ="),
+            *("auth_type = plain", "auth_file = users", *settings),
+        ],
+    }
+    for name, lines in files.items():
+        (server._folder / name).write_text("\n".join(lines) + "\n")
+        (server._folder / name).chmod(0o644)
+    process = server._spawn(program, "pgbouncer.ini")
+    try:
+        deadline = time.monotonic() + _DEADLINE_S
+        while True:
+            with suppress(psycopg.OperationalError), psycopg.connect(url):
+                break
+            is_starting = process.poll() is None and time.monotonic() < deadline
+            assert is_starting, (server._folder / "log").read_text()
+            time.sleep(0.05)
+        yield url
+    finally:
+        process.kill()
+        process.wait()
 
 
 @pytest.fixture(scope="session")

@@ -29,6 +29,9 @@ WAL_BYTES_MAX: Final = 64 << 20
 _WAIT_S: Final = 5
 """How long to wait for a connection or a lock."""
 _STEPS_BETWEEN_CLOCKS: Final = 20_000
+_SESSION_PROBES: Final = 8
+_EXACT_DOUBLES: Final = "extra_float_digits = 3"
+"""A database or a role may be set to 0, which rounds every double to 15 digits."""
 _POSTGRESQL_DEFAULTS: Final = {
     "application_name": "twinledger mirror",
     "connect_timeout": _WAIT_S,
@@ -113,7 +116,8 @@ class Database:
             limit_ms = 0 if time_limit_s is None else max(1, round(time_limit_s * 1000))
             connection.exec_driver_sql(
                 "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY;"
-                f"SET LOCAL statement_timeout = {limit_ms}; SET LOCAL jit = off; SELECT 1"
+                f"SET LOCAL statement_timeout = {limit_ms}; SET LOCAL jit = off;"
+                f"SET LOCAL {_EXACT_DOUBLES}; SELECT 1"
             )
         else:
             connection.exec_driver_sql("BEGIN")
@@ -131,7 +135,8 @@ class Database:
         """Yields the only connection that writes. It is for `Writer`.
 
         Raises:
-            LedgerError: DATABASE_IN_USE if there is another one.
+            LedgerError: DATABASE_IN_USE if there is another one; DATABASE_UNAVAILABLE behind a
+                pooler that shares sessions.
         """
         with ExitStack() as stack:
             if self.path is not None:
@@ -140,6 +145,7 @@ class Database:
             stack.callback(engine.dispose)
             connection = stack.enter_context(engine.connect())
             if self.path is None:
+                self._require_own_session(driver_of(connection))
                 self._lock_server(connection)
             self._readers.dispose()  # they may have a file open that was deleted
             yield connection
@@ -164,6 +170,24 @@ class Database:
                 raise file_error(self.name, error) from None
             yield
 
+    def _require_own_session(self, driver: Any) -> None:
+        """Refuses a pooler that lends the server's session for one transaction at a time.
+
+        The writer's lock, settings and prepared statements would pass to other clients. A quiet
+        pool gives one client the same session every time, so a second client must ask too.
+        """
+        own = _server_process(driver)
+        if own == driver.info.backend_pid:  # a pooler makes this number up
+            return
+        with self._connect() as other:
+            for _ in range(_SESSION_PROBES):
+                if _server_process(driver) != own or _server_process(other) == own:
+                    detail = (
+                        f"{self.name} is a pooler that shares sessions between clients; connect "
+                        "to PostgreSQL directly, or set PgBouncer's pool_mode to session"
+                    )
+                    raise LedgerError(Code.DATABASE_UNAVAILABLE, detail)
+
     def _lock_server(self, connection: Connection) -> None:
         """Takes a lock that ends with the connection, so no write can outlive it."""
         locked, encoding = connection.exec_driver_sql(
@@ -177,7 +201,8 @@ class Database:
         # The server must notice a writer whose machine died, or its lock would stay for hours.
         connection.exec_driver_sql(
             "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET jit = off;"
-            "SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0"
+            "SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0;"
+            f"SET {_EXACT_DOUBLES}"
         )
         # Tables grow within one statement here, so a plan that suits an empty one takes hours.
         connection.exec_driver_sql("SET enable_seqscan = off")
@@ -214,6 +239,13 @@ def driver_of(connection: Connection) -> Any:
 def is_sqlite(connection: Connection) -> bool:
     """Returns whether a connection is to SQLite, and not to PostgreSQL."""
     return connection.dialect.name == "sqlite"
+
+
+def _server_process(driver: Any) -> int:
+    """Returns the id of the PostgreSQL process that runs a connection's next transaction."""
+    (process,) = driver.execute("SELECT pg_backend_pid()", prepare=False).fetchone()
+    driver.commit()
+    return int(process)
 
 
 def _refuse_when_late(connection: Connection, *_statement: object) -> None:

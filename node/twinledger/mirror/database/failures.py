@@ -37,6 +37,9 @@ _POSTGRESQL: Final = {
     "23": Code.DATABASE_DAMAGED,
     "42P01": Code.DATABASE_DAMAGED,  # a table is missing
     "42703": Code.DATABASE_DAMAGED,  # a column is missing
+    # A prepared statement is missing, or exists already: a pooler has changed the session.
+    "26000": Code.DATABASE_UNAVAILABLE,
+    "42P05": Code.DATABASE_UNAVAILABLE,
     "55P03": Code.DATABASE_IN_USE,
     "57014": Code.QUESTION_TOO_SLOW,
 }
