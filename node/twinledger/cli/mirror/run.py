@@ -31,7 +31,7 @@ from twinledger.node.logs import configure_logs
     "--allow-origin",
     multiple=True,
     metavar="ORIGIN",
-    help="Let web pages of this origin, such as http://localhost:3000, call REST. Repeatable.",
+    help="Let pages of this origin, such as http://localhost:3000, call REST and AAS. Repeatable.",
 )
 def run(
     connection: Connection,

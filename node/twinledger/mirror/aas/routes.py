@@ -24,7 +24,7 @@ from twinledger.mirror.api.answering import JSON
 from twinledger.mirror.api.asking import Asking
 from twinledger.mirror.api.contents import get_file
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.web.errors import AAS_PREFIX
+from twinledger.mirror.web.settings import AAS_PREFIX
 
 router: Final = APIRouter(prefix=f"{AAS_PREFIX}v3.0", include_in_schema=False)
 

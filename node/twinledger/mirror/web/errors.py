@@ -18,8 +18,7 @@ from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.web.origins import is_for_api
-
-AAS_PREFIX: Final = "/aas/"
+from twinledger.mirror.web.settings import AAS_PREFIX
 
 _BY_GRPC_STATUS: Final = {
     entry.INVALID: HTTPStatus.BAD_REQUEST,

@@ -1,6 +1,6 @@
 """Refuses requests that a page of another site makes the visitor's browser send.
 
-The one exception is a page of an origin that the operator has allowed, when it calls the REST API.
+The one exception is a page of an origin that the operator has allowed, when it calls REST or AAS.
 """
 
 import re
@@ -12,7 +12,7 @@ from starlette.requests import HTTPConnection
 from starlette.types import ASGIApp, Scope
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.web.settings import API_PREFIX
+from twinledger.mirror.web.settings import AAS_PREFIX, API_PREFIX
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9.-]+))(?::[0-9]{1,5})?")
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-", "x-real-ip", "via")
@@ -24,8 +24,10 @@ def is_for_api(scope: Scope) -> bool:
 
 
 def is_allowed_call(scope: Scope, allowed: tuple[str, ...]) -> bool:
-    """Returns whether a page of an allowed origin calls the REST API."""
-    return is_for_api(scope) and HTTPConnection(scope).headers.get("origin") in allowed
+    """Returns whether a page of an allowed origin calls REST or AAS."""
+    is_for_aas = scope["type"] == "http" and scope["path"].startswith(AAS_PREFIX)
+    origin = HTTPConnection(scope).headers.get("origin")
+    return (is_for_api(scope) or is_for_aas) and origin in allowed
 
 
 def with_cors(app: ASGIApp, allowed: tuple[str, ...]) -> ASGIApp:

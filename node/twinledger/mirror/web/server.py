@@ -41,17 +41,18 @@ class Port:
         if settings.demands_login and not (settings.logins and logins.read(settings.logins)):
             raise LedgerError(Code.MIRROR_EXPOSED, "it has no login yet")
         self.tls = None
+        host = settings.host
+        self._name = socket.gethostname() if host.is_unspecified else str(host)
         if settings.certificate and settings.key:
             self.tls = tls.server_context(settings.certificate, settings.key)
+            self._name = tls.certified_name(settings.certificate, self._name, host.is_loopback)
         self.listener = _listen(settings)
-        self._host = settings.host
         self.number: int = self.listener.getsockname()[1]
 
     @property
     def url(self) -> str:
         """The address to open in a browser, without a slash at its end."""
-        host = f"[{self._host}]" if isinstance(self._host, IPv6Address) else str(self._host)
-        name = socket.gethostname() if self._host.is_unspecified else host
+        name = f"[{self._name}]" if ":" in self._name else self._name
         return f"{'https' if self.tls else 'http'}://{name}:{self.number}"
 
     def __enter__(self) -> Self:

@@ -14,6 +14,7 @@ DEFAULT_ADDRESS: Final = "127.0.0.1:7480"
 LOGINS_FILE: Final = "logins.json"
 """The name of the file of logins, in the mirror's folder."""
 API_PREFIX: Final = "/api/v1"
+AAS_PREFIX: Final = "/aas/"
 _PORT_MAX: Final = 65_535
 _ORIGIN: Final = re.compile(
     r"(?!http://.*:80$|https://.*:443$)https?://(\[[0-9a-f:]+\]|[a-z0-9._-]+)(:[1-9][0-9]{0,4})?"
@@ -31,7 +32,7 @@ class Settings:
         certificate: The TLS certificate with its chain, in PEM.
         key: The certificate's private key, in PEM.
         require_login: Demands a login on loopback too, as is needed behind a proxy.
-        allowed_origins: The other sites whose pages may call the REST API.
+        allowed_origins: The other sites whose pages may call REST and AAS.
         host: The IP address that is bound. It is resolved once, so that the address which was
             judged to be loopback is also the one that is bound.
         port: The port of `address`.

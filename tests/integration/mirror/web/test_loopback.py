@@ -81,9 +81,16 @@ def test_a_request_of_another_site_is_refused(served, path, headers):
 
 
 @pytest.mark.parametrize(
-    ("path", "status"), [("/api/v1/twins", 200), ("/api/v1/twins/none", 404), ("/api/v1/no", 404)]
+    ("path", "status"),
+    [
+        ("/api/v1/twins", 200),
+        ("/api/v1/twins/none", 404),
+        ("/api/v1/no", 404),
+        ("/aas/v3.0/shells", 200),
+        ("/aas/v3.0/no", 404),
+    ],
 )
-def test_an_allowed_origin_reads_the_answers_and_errors_of_the_api(served, path, status):
+def test_an_allowed_origin_reads_the_answers_and_errors_of_rest_and_aas(served, path, status):
     answer = served.get(path, headers={"Origin": ALLOWED, "Sec-Fetch-Site": "cross-site"})
     assert (answer.status_code, answer.headers["Content-Type"]) == (status, "application/json")
     assert answer.headers["Access-Control-Allow-Origin"] == ALLOWED
@@ -93,9 +100,10 @@ def test_an_allowed_origin_reads_the_answers_and_errors_of_the_api(served, path,
 
 
 def test_an_allowed_origin_opens_nothing_else_and_to_nobody_else(served):
-    paths = ("/", "/login", "/metrics", "/aas/shells", "/api/v1x", POLLING)
+    paths = ("/", "/login", "/metrics", "/aasx", "/api/v1x", POLLING)
     others = ("null", f"{ALLOWED}.evil.example", f"{ALLOWED}:8443", "http://app.example")
-    calls = [(path, ALLOWED) for path in paths] + [("/api/v1/twins", each) for each in others]
+    calls = [(path, ALLOWED) for path in paths]
+    calls += [(path, each) for path in ("/api/v1/twins", "/aas/v3.0/shells") for each in others]
     for path, origin in calls:
         headers = {"Origin": origin, "Access-Control-Request-Method": "GET"}
         for method in ("GET", "OPTIONS"):

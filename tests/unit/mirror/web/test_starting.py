@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.mirror.web.certificates import write_certificate
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.web import errors
+from twinledger.mirror.web import errors, logins
 from twinledger.mirror.web.server import Port
 from twinledger.mirror.web.settings import Settings
 
@@ -40,6 +40,29 @@ def test_a_bad_address_is_named(address):
 def test_a_port_in_use_is_named():
     with Port(Settings("127.0.0.1:0")) as first, pytest.raises(LedgerError, match="ADDRESS_IN_USE"):
         Port(Settings(f"127.0.0.1:{first.number}"))
+
+
+@pytest.mark.parametrize(
+    ("host", "certified", "name"),
+    [
+        ("0.0.0.0", ("localhost", "mirror.example"), "mirror.example"),
+        ("0.0.0.0", ("mirror.example", "vm"), "vm"),
+        ("0.0.0.0", ("*.example", "2001:db8::1"), "[2001:db8::1]"),
+        ("0.0.0.0", ("*.example",), "vm.example"),
+        ("0.0.0.0", ("127.0.0.1",), "127.0.0.1"),
+        ("127.0.0.1", ("localhost", "127.0.0.1"), "127.0.0.1"),
+        ("127.0.0.1", ("mirror.example", "localhost"), "localhost"),
+        ("127.0.0.1", ("mirror.example",), "127.0.0.1"),
+    ],
+)
+def test_the_printed_address_has_a_name_of_the_certificate(
+    path, monkeypatch, host, certified, name
+):
+    monkeypatch.setattr(socket, "gethostname", lambda: "vm")
+    monkeypatch.setattr(logins, "read", lambda _: {"anna": None})
+    files = write_certificate(path.parent, hosts=certified)
+    with Port(Settings(f"{host}:0", path, *files)) as port:
+        assert port.url == f"https://{name}:{port.number}"
 
 
 def test_each_problem_of_a_certificate_is_named(tmp_path):
