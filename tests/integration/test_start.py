@@ -1,6 +1,7 @@
 """A node that cannot start says why in a sentence, with an exit code a supervisor can act on."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -9,10 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.pages import DOCS
 from tests.integration.single_node import SingleNode
 from tests.lengths import only_full
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey
+from twinledger.storage.disk.failure import FailureExit
 from twinledger.storage.folder.data_folder import DataFolder
 
 EX_DATAERR, EX_CONFIG = 65, 78
@@ -164,3 +167,20 @@ def test_two_nodes_cannot_run_in_one_folder_or_at_one_address(tmp_path):
         ended = start(neighbour)
         assert ended.returncode == EX_CONFIG
         assert "ADDRESS_IN_USE: " in ended.stderr
+
+
+def test_a_public_address_that_is_not_this_machines_is_not_called_in_use(tmp_path):
+    node = SingleNode(tmp_path)
+    node.discard()
+    settings = tmp_path / "node.toml"
+    settings.write_text(settings.read_text().replace(node.peer_address, "203.0.113.7:7201"))
+    ended = start(tmp_path)
+    assert ended.returncode == EX_CONFIG
+    assert "203.0.113.7 is not an address of this machine. Behind NAT" in ended.stderr
+    assert "Another process" not in ended.stderr
+
+
+def test_systemd_restarts_a_node_only_after_failures_that_may_pass():
+    unit = (DOCS / "operations/systemd/twinledger.service").read_text()
+    (codes,) = re.findall(r"^RestartPreventExitStatus=(.*)", unit, re.MULTILINE)
+    assert set(map(int, codes.split())) == {EX_DATAERR, FailureExit.BROKEN, EX_CONFIG}

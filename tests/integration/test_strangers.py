@@ -329,6 +329,7 @@ def call_peer(peer: SingleNode, method: MethodDescriptor, kind: str) -> str:
 
 
 def test_health_answers_anyone(world: World):
+    world.node.take_writes()
     health = health_pb2_grpc.HealthStub(world.node.bare_channel)
     answer = health.Check(health_pb2.HealthCheckRequest(), timeout=60)
     assert answer.status == health_pb2.HealthCheckResponse.SERVING

@@ -29,6 +29,8 @@ _OPTIONS = (
     # A node that lost power sends no FIN: only a ping reveals that an idle stream is dead.
     ("grpc.keepalive_time_ms", KEEPALIVE_MS),
     ("grpc.keepalive_timeout_ms", KEEPALIVE_TIMEOUT_MS),
+    # This, and not the option above, limits the wait for a ping's answer; by default to a minute.
+    ("grpc.http2.ping_timeout_ms", KEEPALIVE_TIMEOUT_MS),
     ("grpc.http2.max_pings_without_data", 0),
     # A killed node is back within a second or two; gRPC's backoff would ignore it for minutes.
     ("grpc.initial_reconnect_backoff_ms", 100),

@@ -132,7 +132,7 @@ class RunningNode:
         """Stops accepting transactions and hands over leadership, so nobody waits for a timeout."""
         logger.info("the node is stopping")
         self.parts.stopping = True
-        self.ports.leave()
+        self.ports.health.leave()
         if self.parts.replica.leads:
             await self.parts.replica.hand_over()
 
@@ -140,6 +140,7 @@ class RunningNode:
         parts, memory = self.parts, self.resources.memory
         for beat in itertools.count():
             parts.monitors.look(self.resources.records, parts.replica.clock.now_us())
+            self.ports.health.look()
             parts.replica.note_acknowledged(memory)
             parts.reconfigurer.step()
             self._look_for_keys()

@@ -114,7 +114,7 @@ class Ports:
         protos = [service.DESCRIPTOR for service in services]
         protos += ReflectionService.DESCRIPTOR, HealthService.DESCRIPTOR
         names = [proto.full_name for proto in protos]
-        self._health = HealthService(frozenset(["", *names]))
+        self.health = HealthService(frozenset(["", *names]), parts.monitors.refusal)
         self._clients = self._client_port(for_clients, [*services, ReflectionService(names)], parts)
         self._peers = self._peer_port(for_peers, parts)
         self._credentials_changed = asyncio.Event()
@@ -141,7 +141,7 @@ class Ports:
             unread_bytes=UNREAD_BYTES,
             calls=MAX_OPEN_CALLS // 4,
             connections=port.most_at_host,
-            handlers=[*handlers, service_handler(self._health, anyone)],
+            handlers=[*handlers, service_handler(self.health, anyone)],
         )
         address = self._resources.configuration.listen.client
         return ServedPort(port, address, server, self._client_tls, _CLIENT_GRACE_S)
@@ -173,7 +173,7 @@ class Ports:
         """Opens both ports.
 
         Raises:
-            LedgerError: ADDRESS_IN_USE.
+            LedgerError: ADDRESS_IN_USE, CONFIG_INVALID.
         """
         try:
             await self._peers.open()
@@ -220,10 +220,6 @@ class Ports:
             for caller in self._intake.callers:
                 if str(caller).startswith(f"{member}/"):
                     self._intake.recheck(caller)
-
-    def leave(self) -> None:
-        """Makes the health service report that this node is stopping."""
-        self._health.leave()
 
     async def close(self) -> None:
         """Closes both ports, after a short grace period for the calls of clients."""

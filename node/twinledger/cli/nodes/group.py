@@ -22,6 +22,9 @@ COMMANDS: Final = {
     "shut-out": LazyCommand(
         f"{_HERE}.operating", "shut_out", "client", "Cut a node off from a member's nodes."
     ),
+    "token": LazyCommand(
+        f"{_HERE}.token", "token", "client", "Print a header with which grpcurl may call a node."
+    ),
     "backup": LazyCommand(
         f"{_HERE}.backup", "backup", "node", "Back up a node's copy of the ledger."
     ),

@@ -26,6 +26,9 @@ from twinledger.twins.visibility import Visibility
 _TOKENS_KEPT: Final = 4096
 """The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
 
+_REFLECTION: Final = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
+_OWN_METHODS: Final = "/twinledger.v1.", "/grpc.health.v1."
+
 _BURST_SECONDS: Final = 2.0
 """The size of a bucket, in seconds of the allowed rate."""
 _IDENTITIES_KEPT: Final = 16_384
@@ -120,6 +123,9 @@ class Authenticator:
     def _authenticate(self, raw: bytes, method: str) -> IdentityRecord:
         cached = self._checked.get(raw)
         token = cached[0] if cached else ReadToken.parse(raw)
+        # Tools such as grpcurl send one set of headers with a call and with the reflection for it.
+        if method == _REFLECTION and token.method.startswith(_OWN_METHODS):
+            method = token.method
         token.check(self.chain_id, self._names(), method)
         self._check_time(token)
         record = find_identity(self.chain.newest, token.identity)

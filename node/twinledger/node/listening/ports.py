@@ -17,6 +17,7 @@ across its servers.
 
 import asyncio
 import ctypes
+import errno
 import socket
 import struct
 import sys
@@ -44,6 +45,7 @@ _OPTIONS: Final = (
     # A client that lost power sends no FIN: without a ping its streams would be open for ever.
     ("grpc.keepalive_time_ms", 60_000),
     ("grpc.keepalive_timeout_ms", 20_000),
+    ("grpc.http2.ping_timeout_ms", 20_000),  # the wait for a ping's answer; by default a minute
     # Clients ping quiet streams every 20 s; by default gRPC would disconnect them.
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.keepalive_permit_without_calls", 1),
@@ -157,10 +159,14 @@ class ServedPort:
         """Starts listening.
 
         Raises:
-            LedgerError: ADDRESS_IN_USE.
+            LedgerError: ADDRESS_IN_USE; CONFIG_INVALID if nothing could listen there.
         """
         wanted = self._wanted()
-        await self._serve(wanted, takes_over=False)
+        try:
+            await self._serve(wanted, takes_over=False)
+        except LedgerError:
+            _require_usable(self.port, self._address)
+            raise
         self._tls = wanted
 
     async def update(self) -> None:
@@ -241,6 +247,27 @@ def listen(server: grpc.aio.Server, address: str, tls: Tls | None) -> None:
         raise LedgerError(Code.ADDRESS_IN_USE, f"{address}: {error}") from error
     if bound == 0:
         raise LedgerError(Code.ADDRESS_IN_USE, address)
+
+
+def _require_usable(port: Port, address: str) -> None:
+    """Raises CONFIG_INVALID unless an address is free or only in use. gRPC does not say which."""
+    reasons = list[str]()
+    for host in port.hosts:
+        try:
+            with socket.socket(socket.AF_INET6 if ":" in str(host) else socket.AF_INET) as probe:
+                probe.bind((str(host), port.number))
+        except OSError as error:
+            if error.errno == errno.EADDRINUSE:
+                return
+            reasons.append(
+                f"{host} is not an address of this machine. Behind NAT or a proxy, name a local "
+                "one under [listen]; the public one stays on the ledger"
+                if error.errno == errno.EADDRNOTAVAIL
+                else str(error.strerror)
+            )
+        else:
+            return
+    raise LedgerError(Code.CONFIG_INVALID, f"nothing can listen on {address}: {min(reasons)}")
 
 
 def leave_to_next(listening: socket.socket) -> None:

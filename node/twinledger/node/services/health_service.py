@@ -4,7 +4,7 @@ Health is open to anyone who connects, because load balancers have no token.
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
 
@@ -27,19 +27,34 @@ _NOT_SERVING: Final = HealthCheckResponse(status=HealthCheckResponse.NOT_SERVING
 _UNKNOWN: Final = HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class HealthService:
-    """The handlers of the health protocol. All services of a node serve until it stops."""
+    """The handlers of the health protocol. All services of a node serve while it accepts writes."""
 
     DESCRIPTOR: ClassVar = health_pb2.DESCRIPTOR.services_by_name["Health"]
 
     services: frozenset[str]
     """The full names of the services. The empty name means the whole node."""
-    _leaving: asyncio.Event = field(default_factory=asyncio.Event)
+    refusal: Callable[[], LedgerError | None]
+    """Returns why the node accepts no writes now, or None if it does."""
+    _leaving: bool = False
+    _watched: HealthCheckResponse = field(default_factory=lambda: _SERVING)
+    _changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     def leave(self) -> None:
-        """Reports NOT_SERVING from now on."""
-        self._leaving.set()
+        """Reports NOT_SERVING from now on, and ends the watches."""
+        self._leaving = True
+        self._publish()
+
+    def look(self) -> None:
+        """Wakes the watches if the status has changed. Called regularly."""
+        if self._now() != self._watched:
+            self._publish()
+
+    def _publish(self) -> None:
+        self._watched = self._now()
+        self._changed.set()
+        self._changed = asyncio.Event()
 
     @rpc(Audience.ANYBODY, FIELDS)
     async def check(self, request: HealthCheckRequest) -> HealthCheckResponse:
@@ -56,20 +71,23 @@ class HealthService:
     @rpc(Audience.ANYBODY, FIELDS)
     async def watch(self, request: HealthCheckRequest) -> AsyncIterator[HealthCheckResponse]:
         """Yields the status of a service, and again when it changes."""
-        if request.service not in self.services:
-            yield _UNKNOWN
-        elif not self._leaving.is_set():
-            yield _SERVING
-        await self._leaving.wait()
-        if request.service in self.services:
-            yield _NOT_SERVING
+        self.look()
+        sent = None
+        while True:
+            changed, is_last = self._changed, self._leaving
+            status = self._watched if request.service in self.services else _UNKNOWN
+            if status != sent:
+                yield (sent := status)
+            if is_last:
+                return
+            await changed.wait()
 
     def _now(self) -> HealthCheckResponse:
-        return _NOT_SERVING if self._leaving.is_set() else _SERVING
+        return _NOT_SERVING if self._leaving or self.refusal() else _SERVING
 
 
 class ReflectionService:
-    """gRPC's server reflection, authenticated like every other call of a client."""
+    """gRPC's server reflection, for an identity with a token for any of the node's methods."""
 
     DESCRIPTOR: ClassVar = reflection_pb2.DESCRIPTOR.services_by_name["ServerReflection"]
 
