@@ -17,13 +17,15 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.sample_files import parse_samples
 from twinledger.cli.verify_page import InputFile, Inputs
+from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.files import durable
+from twinledger.files.text import as_signed, as_written
 from twinledger.ledger.content.header import read_chunks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
 from twinledger.proofs import traces
-from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
@@ -165,18 +167,23 @@ def _name(file: BinaryIO) -> str:
 
 
 def _check(inputs: Inputs) -> Proven:
-    raw, chain_id, recovery = inputs.proof.raw, inputs.chain_id, inputs.recovery
-    trusted = None if inputs.head is None else trusted_head(inputs.head.raw)
+    raw, chain_id = as_written(inputs.proof.raw, _decode), inputs.chain_id
+    recovery = as_signed(inputs.recovery.raw, RecoveryFile.parse) if inputs.recovery else None
+    trusted = trusted_head(as_written(inputs.head.raw, _decode)) if inputs.head else None
     if raw.startswith(traces.FIRST_LINE):
         proven = traces.verify_trace(raw, chain_id, trusted)
     else:
         if recovery is not None and chain_id is not None and trusted is None:
-            check_head_not_truncated(raw, recovery.raw, chain_id)
+            check_head_not_truncated(raw, recovery, chain_id)
         proven = verify_bundle(raw, chain_id, trusted)
     if recovery is not None:
-        epoch = verify_recovery(recovery.raw, proven.chain_id)
+        epoch = verify_recovery(recovery, proven.chain_id)
         check_not_truncated(proven.claim.header.height, proven.certificate, epoch)
     return proven if inputs.samples is None else _with_samples(proven, inputs.samples)
+
+
+def _decode(raw: bytes) -> object:
+    return traces.decode_trace(raw) if raw.startswith(traces.FIRST_LINE) else Bundle.decode(raw)
 
 
 def _with_samples(proven: Proven, file: InputFile) -> Proven:

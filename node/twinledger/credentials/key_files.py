@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from twinledger.files import durable
+from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.ledger.keys import SigningKey
@@ -35,7 +36,7 @@ def passphrase_of_environment(path: Path) -> bytes:
     if text := os.environ.get(VARIABLE):
         return text.encode()
     if name := os.environ.get(FILE_VARIABLE):
-        if text := _read_private(Path(name)).rstrip("\r\n"):
+        if text := _read_text(Path(name)).rstrip("\n"):
             return text.encode()
         # With an empty passphrase the user would wrongly believe that the key is protected.
         raise LedgerError(Code.KEY_LOCKED, f"{path}: {name} holds no passphrase")
@@ -55,10 +56,22 @@ def read_key(
         return stored
     passphrase = ask(path)
     try:
-        return stored.opened(passphrase)
+        return _opened(stored, passphrase)
     except LedgerError as error:
         # Name the file: a command may open several, and the passphrase may fit only some.
         raise LedgerError(error.code, f"{path}: {error.detail}") from error
+
+
+def _opened(stored: StoredKey, passphrase: bytes) -> StoredKey:
+    """Unseals a key. Release 1.0.0 took a passphrase file's byte-order mark for a part of it."""
+    try:
+        return stored.opened(passphrase)
+    except LedgerError:
+        name = None if os.environ.get(VARIABLE) else os.environ.get(FILE_VARIABLE)
+        verbatim = _read_private(Path(name)).rstrip(b"\r\n") if name else b""
+        if verbatim in (b"", passphrase):
+            raise
+        return stored.opened(verbatim)
 
 
 def read_public(path: Path, purpose: Purpose) -> StoredKey:
@@ -68,7 +81,7 @@ def read_public(path: Path, purpose: Purpose) -> StoredKey:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming the file and what is wrong.
     """
     try:
-        stored = StoredKey.decode(_read_private(path))
+        stored = StoredKey.decode(_read_text(path))
     except LedgerError as error:
         if error.code is not Code.CONFIG_INVALID or str(path) in error.detail:
             raise
@@ -122,7 +135,7 @@ def unusable(path: Path, why: str) -> LedgerError:
     return LedgerError(Code.CONFIG_INVALID, f"key file {path}: {why.rstrip('.')}")
 
 
-def _read_private(path: Path) -> str:
+def _read_private(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
@@ -131,8 +144,12 @@ def _read_private(path: Path) -> str:
         raise unusable(path, error.strerror or str(error)) from error
     if mode & 0o077:
         raise LedgerError(Code.KEY_EXPOSED, f"the mode of {path} is {mode:04o}")
+    return raw
+
+
+def _read_text(path: Path) -> str:
     try:
-        return raw.decode()
+        return plain_text(_read_private(path)).decode()
     except UnicodeDecodeError as error:
         raise unusable(path, "it is not UTF-8") from error
 

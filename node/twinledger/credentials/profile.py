@@ -16,6 +16,7 @@ from typing import Any, Final
 from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.nodes import Node
+from twinledger.files.text import plain_text
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -81,7 +82,8 @@ class Profile:
         """
         path = Path(path)
         try:
-            return _read(tomllib.loads(path.read_text(encoding="utf-8")), path.resolve().parent)
+            text = plain_text(path.read_bytes()).decode()
+            return _read(tomllib.loads(text), path.resolve().parent)
         except OSError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"profile {path}: {error.strerror}") from error
         except ValueError as error:

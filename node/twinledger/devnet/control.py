@@ -25,6 +25,7 @@ from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
+from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
@@ -278,7 +279,7 @@ def running_devnets() -> list[Path]:
 
 def _stop_encrypting(config: Path) -> None:
     """Lets a node talk to a devnet that encrypts nothing, unless its settings say otherwise."""
-    text = read_file(config, Code.CONFIG_INVALID).decode()
+    text = plain_text(read_file(config, Code.CONFIG_INVALID)).decode()
     if "transport" not in tomllib.loads(text):
         replace_file(config, f"{text}\n[transport]\ninsecure = true\n".encode())
 

@@ -20,6 +20,7 @@ from typing import Any, Final
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
+from twinledger.files.text import plain_text
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -164,7 +165,7 @@ class Layout:
         path = Path(path).resolve()
         file = path / FILE_NAME
         try:
-            content = json.loads(file.read_text(encoding="utf-8"))
+            content = json.loads(plain_text(file.read_bytes()).decode())
         except OSError as error:
             detail = f"{path} is no devnet: {FILE_NAME}: {error.strerror}"
             raise LedgerError(Code.CONFIG_INVALID, detail) from error

@@ -6,6 +6,7 @@ from typing import TypeVar
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
+from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -25,7 +26,7 @@ def read_settings(path: Path, model: type[Whole]) -> Whole:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
     try:
-        content = tomllib.loads(path.read_text(encoding="utf-8"))
+        content = tomllib.loads(plain_text(path.read_bytes()).decode())
         return model.model_validate(content, context=path.resolve().parent)
     except OSError as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error

@@ -12,7 +12,8 @@ from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.certificates import check as check_certificate
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.files import paths
-from twinledger.files.user_files import read_file, write_new_file
+from twinledger.files.signed_files import load_join
+from twinledger.files.user_files import write_new_file
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
@@ -103,7 +104,7 @@ def read_join_file(path: Path) -> JoinFile:
     Raises:
         LedgerError: JOIN_INVALID, BAD_CERTIFICATE.
     """
-    join = JoinFile.parse(read_file(path, Code.JOIN_INVALID))
+    join = load_join(path)
     for node in join.member.nodes:
         for certificate in node.certificates:
             check_certificate(certificate.der, node.node_id)

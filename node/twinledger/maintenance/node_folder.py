@@ -8,11 +8,11 @@ from typing import TypeAlias
 from twinledger.client.connection.nodes import Endpoint
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
 from twinledger.files import durable, paths
-from twinledger.files.user_files import errors_naming, read_file
+from twinledger.files.signed_files import load_genesis, load_join
+from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
@@ -57,8 +57,8 @@ def make_node_folder(
         # An empty data folder must not replace a lost one; that error says what to do instead.
         DataFolder.require_data(load(folder / "node.toml").node.data_dir)
     config = new_config(folder)
-    raw = read_file(genesis, Code.GENESIS_INVALID)
-    parsed = Genesis.parse(raw)
+    parsed = load_genesis(genesis)
+    raw = parsed.raw
     parsed.require_signed()
     record = _record(_joining_nodes(join), node_id) if join else _founding_record(parsed, node_id)
     check_public_keys(folder / "keys", record)
@@ -67,7 +67,7 @@ def make_node_folder(
         folder.mkdir(parents=True, exist_ok=True)
         durable.replace(folder / "genesis.json", raw)
         if join:
-            durable.replace(folder / "join.json", read_file(join, Code.JOIN_INVALID))
+            durable.replace(folder / "join.json", load_join(join).raw)
         DataFolder.create(folder / "data", raw, NodeId(node_id))
         durable.create(config, text.encode())
     return config
@@ -110,7 +110,7 @@ def own_endpoints(config: Path) -> list[Endpoint]:
 
 
 def _joining_nodes(path: Path) -> Nodes:
-    member = JoinFile.parse(read_file(path, Code.JOIN_INVALID)).member
+    member = load_join(path).member
     return [(member.name, node) for node in member.nodes]
 
 

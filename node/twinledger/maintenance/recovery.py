@@ -47,7 +47,8 @@ from twinledger.consortium.storing import check_new_node, find_endorsement
 from twinledger.credentials.node_keys import check_public_keys
 from twinledger.execution.results import Block, Parent
 from twinledger.execution.step import genesis_block, step
-from twinledger.files.user_files import read_file, write_new_file
+from twinledger.files.signed_files import load_genesis, load_join
+from twinledger.files.user_files import write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
@@ -463,10 +464,11 @@ def make_folder(
     """
     config = new_config(folder)
     check_complete(recovery)
-    record = _record(recovery, JoinFile.parse(read_file(folder / JOIN_FILE, Code.JOIN_INVALID)))
+    record = _record(recovery, load_join(folder / JOIN_FILE))
     check_public_keys(folder / "keys", record)
-    raw = read_file(genesis, Code.GENESIS_INVALID)
-    if Genesis.parse(raw).chain_id != recovery.chain_id:
+    founding = load_genesis(genesis)
+    raw = founding.raw
+    if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
     path = folder / "data"
     if data is None:

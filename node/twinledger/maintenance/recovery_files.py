@@ -6,8 +6,7 @@ from twinledger.client import Identity, Profile
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import judge, judge_content, missing
 from twinledger.credentials.profile import TrustedNode
-from twinledger.files.user_files import read_file
-from twinledger.ledger.errors import Code
+from twinledger.files.signed_files import load_recovery
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
 from twinledger.proofs.verify import at_fork
@@ -15,7 +14,7 @@ from twinledger.proofs.verify import at_fork
 
 def read_recovery(path: Path) -> RecoveryFile:
     """Reads a recovery file and checks its parts and the signatures that it has so far."""
-    recovery = RecoveryFile.parse(read_file(path, Code.RECOVERY_INVALID))
+    recovery = load_recovery(path)
     judge_content(recovery, at_fork(recovery).consortium, recovery.chain_id)
     return recovery
 

@@ -23,9 +23,9 @@ from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.rules import RULE_RANGES, Rules
-from twinledger.files.user_files import read_file, replace_file, write_new_file
+from twinledger.files.signed_files import genesis_bytes, load_genesis
+from twinledger.files.user_files import replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
@@ -89,11 +89,11 @@ def create(file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...
 def add(file: Path, join_file: Path) -> None:
     """Adds a founding member; refused once a member has signed."""
     join = read_join_file(join_file)
-    raw = add_member(read_file(file, Code.GENESIS_INVALID), join)
+    raw = add_member(genesis_bytes(file), join)
     replace_file(file, raw)
     parsed = Genesis.parse(raw)
     print_answer(
-        _json(parsed),
+        genesis_json(parsed),
         f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.",
     )
 
@@ -103,12 +103,12 @@ def add(file: Path, join_file: Path) -> None:
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
 def sign(file: Path, key: Path) -> None:
     """Signs a genesis file for a member. Read it first with `genesis show`."""
-    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    parsed = load_genesis(file)
     identity = Identity.load(key, ask_passphrase)
     signed = parsed.signed_by(Signer(IdentityName(identity.name), identity.key))
     replace_file(file, signed.raw)
     if wants_json():
-        print_json(_json(signed))
+        print_json(genesis_json(signed))
     else:
         click.echo(f"{identity.name} signed chain {signed.chain_id.hex()}.")
         _print_missing(signed)
@@ -121,9 +121,9 @@ def show(file: Path) -> None:
 
     That is its chain id, members, nodes, limits, rules and signatures.
     """
-    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    parsed = load_genesis(file)
     if wants_json():
-        print_json(_json(parsed))
+        print_json(genesis_json(parsed))
     else:
         _print(parsed)
         _print_missing(parsed)
@@ -141,7 +141,7 @@ def profile(file: Path, out: Path, key: Path | None) -> None:
     It names the founding nodes and their TLS certificates. It is only as trustworthy as the genesis
     file: check the chain id first.
     """
-    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    parsed = load_genesis(file)
     parsed.require_signed()
     founding = replace(Profile.of_genesis(parsed), key=key.resolve() if key else None)
     write_new_file(out, founding.to_toml().encode())
@@ -151,7 +151,8 @@ def profile(file: Path, out: Path, key: Path | None) -> None:
     )
 
 
-def _signers(parsed: Genesis, member: str) -> str | None:
+def signers_of(parsed: Genesis, member: str) -> str | None:
+    """Returns the names of a member's admins who have signed; None if none has."""
     of_member = [line.name for line in parsed.signatures if line.name.startswith(f"{member}/")]
     return ", ".join(of_member) or None
 
@@ -183,7 +184,7 @@ def _print(parsed: Genesis) -> None:
                 node.node_id,
                 node.peer_address,
                 node.client_address,
-                _signers(parsed, member.name),
+                signers_of(parsed, member.name),
             )
             for member in parsed.members
             for node in member.nodes
@@ -191,7 +192,8 @@ def _print(parsed: Genesis) -> None:
     )
 
 
-def _json(parsed: Genesis) -> dict[str, Any]:
+def genesis_json(parsed: Genesis) -> dict[str, Any]:
+    """Returns a genesis file as a JSON object."""
     return {
         "chain_id": parsed.chain_id,
         "name": parsed.name,

@@ -23,7 +23,8 @@ from twinledger.client import Identity
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
-from twinledger.files.user_files import read_file, replace_file, write_new_file
+from twinledger.files.signed_files import load_statement
+from twinledger.files.user_files import replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
@@ -137,7 +138,7 @@ def draft_file(
     from twinledger.maintenance.recovery import make_draft
 
     folder = _survivor_folder(config, data)
-    signed = [SignedStatement.parse(read_file(each, Code.STATEMENT_INVALID)) for each in statements]
+    signed = [load_statement(each) for each in statements]
     with storage_errors():
         recovery = make_draft(folder, signed, [read_join_file(each) for each in joins])
     write_new_file(file, recovery.raw)

@@ -18,6 +18,7 @@ from twinledger.cli.shell.arguments import value_of
 from twinledger.client.samples import Samples, sample_of
 from twinledger.client.typed_times import parse_time
 from twinledger.client.wire import PropertyValue
+from twinledger.files.text import as_utf8
 from twinledger.files.user_files import read_file
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
@@ -27,6 +28,8 @@ from twinledger.ledger.untrusted import shortened
 _INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
 """More than JSON's numbers, because spreadsheets and loggers write more."""
+_BEFORE_FORMULA: Final = re.compile(r";(?= *[=+\-@])")
+"""A spreadsheet that splits at semicolons would begin a cell here, whatever the quotes say."""
 _WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
 
 
@@ -63,8 +66,9 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
         LedgerError: BAD_REQUEST, or as `sample_of`; it names the line.
     """
     samples = SampleFile(name)
+    raw = as_utf8(raw)
     try:
-        rows = csv.reader(io.StringIO(raw.decode("utf-8-sig"), newline=""), strict=True)
+        rows = csv.reader(io.StringIO(raw.decode(), newline=""), strict=True)
     except UnicodeDecodeError as error:
         line = raw.count(b"\n", 0, error.start) + 1
         raise LedgerError(Code.BAD_REQUEST, f"{samples.name}, line {line}: not UTF-8") from None
@@ -148,5 +152,5 @@ def _value_text(value: PropertyValue, among_numbers: bool) -> str:
     if is_word and not among_numbers and value not in ("true", "false", "null"):
         return str(value)
     # As JSON, another member's text cannot pass for a number or for a spreadsheet's formula.
-    text = json.dumps(json_form.value_to_json(value))
+    text = _BEFORE_FORMULA.sub(r"\\u003b", json.dumps(json_form.value_to_json(value)))
     return '"' + text.replace('"', '""') + '"' if '"' in text or "," in text else text

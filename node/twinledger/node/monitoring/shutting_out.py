@@ -16,6 +16,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.storing import is_removed
 from twinledger.files import durable
+from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.monitoring.duties import lacking_majority
@@ -37,7 +38,7 @@ def read(folder: Path) -> frozenset[str]:
         StorageFailure: the disk refused.
     """
     try:
-        return frozenset((folder / _FILE).read_text(errors="replace").split())
+        return frozenset(plain_text((folder / _FILE).read_bytes()).decode(errors="replace").split())
     except FileNotFoundError:
         return frozenset()
     except OSError as error:
