@@ -7,7 +7,7 @@ from typing import NoReturn
 
 import click
 
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.output import (
     print_answer,
@@ -90,7 +90,7 @@ twinledger model add ontology/ --devnet D --as maker/admin
 )
 @_FILES
 @click.option("--dry-run", is_flag=True, help="Change nothing; check the files against the ledger.")
-@connection_options
+@writing_options
 def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     """Registers the models of DTDL files, for ever.
 

@@ -1,6 +1,7 @@
 """`tx submit` and `tx status`: JSON lines in, the outcome of each line out."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -39,13 +40,13 @@ def test_every_line_is_one_transaction(talk: Run, node: FakeNode, tmp_path: Path
         ("[]", "NO_OPERATIONS"),
     ],
 )
-def test_a_latin_1_or_empty_line_is_named_after_the_earlier_ones_were_sent(
+def test_a_latin_1_or_empty_line_is_named_and_nothing_of_its_file_is_sent(
     talk: Run, node: FakeNode, tmp_path: Path, line: str, error: str
 ) -> None:
     path = tmp_path / "operations.jsonl"
     path.write_bytes((UPDATE % 1 + line).encode("latin-1"))
     done = talk("tx", "submit", path)
-    assert (done.exit_code, node.ledger.height) == (1, 1)
+    assert (done.exit_code, node.ledger.height) == (1, 0)
     assert error in done.stderr
     assert "line 2" in done.stderr
 
@@ -169,3 +170,36 @@ def test_a_command_has_no_option_that_it_would_ignore(run: Run, words: str) -> N
     done = run(*words.split())
     assert done.exit_code == 2
     assert "No such option" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        ('{"operation": "update" "twin": "pump-7"}', "BAD_REQUEST"),
+        ('{"operation": "update", "twin": "pump-7"', "BAD_REQUEST"),
+        ('{"operation": "updat", "twin": "pump-7"}', "UNKNOWN_OPERATION"),
+        ('{"operation": "create", "twin": "pump 7"}', "BAD_TWIN_ID"),
+        (json.dumps([{"operation": "create", "twin": "a"}] * 2_000), "TOO_MANY_OPERATIONS"),
+    ],
+    ids=range(5),
+)
+def test_a_file_with_a_mistake_sends_nothing_and_names_only_its_line(
+    talk: Run, node: FakeNode, tmp_path: Path, line: str, code: str
+) -> None:
+    path = tmp_path / "operations.jsonl"
+    path.write_text(UPDATE % 1 * 99 + f"\n{line}\n" + UPDATE % 2)
+    done = talk("tx", "submit", path, "--json")
+    error = json.loads(done.stderr)
+    assert (done.exit_code, error["code"], node.received) == (1, code, [])
+    assert re.findall(r"line \d+", error["message"]) == ["line 101"]
+    assert error["message"].endswith("Nothing was sent.")
+
+
+def test_sign_takes_further_signers(run: Run, profile: Path, tmp_path: Path) -> None:
+    Identity.generate("maker/admin").save(tmp_path / "maker.key")
+    options = ("--profile", profile, "--also-sign", tmp_path / "maker.key")
+    done = run("tx", "sign", "-", *options, text=UPDATE % 1)
+    signed = message_from_json(transaction_pb2.SignedTransaction, json.loads(done.stdout))
+    assert signed_transactions.check(signed_transactions.split(signed.SerializeToString()))
+    authors = transaction_pb2.TransactionBody.FromString(signed.body).authors
+    assert [each.identity for each in authors] == ["utility/gateway", "maker/admin"]

@@ -15,10 +15,11 @@ from twinledger.cli.consortium.rendering import (
     print_outcome,
     print_plan,
     quorum_warnings,
+    warn_of_one_vote,
 )
 from twinledger.cli.content.warnings import removal_warnings
 from twinledger.cli.shell.arguments import named_numbers
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json
@@ -57,23 +58,23 @@ def propose() -> None:
     """Plans a change and puts it to the vote."""
 
 
-def _change(words: str) -> Callable[[Callable[..., Change]], click.Command]:
+def _change(words: str) -> Callable[[Callable[..., Change]], None]:
     """Makes a function that returns a change a command of both groups; `words` are its example."""
+    example = "\n".join(
+        f"twinledger consortium {each.name} {words} --devnet D" for each in (plan, propose)
+    )
 
-    def register(build: Callable[..., Change]) -> click.Command:
-        @connection_options
+    def register(build: Callable[..., Change]) -> None:
         @functools.wraps(build)
         def run(connection: Connection, **arguments: Any) -> None:
             group = click.get_current_context().parent
             act = _propose if group and group.command is propose else _show_plan
             act(build(**arguments), connection)
 
-        example = "\n".join(
-            f"twinledger consortium {each.name} {words} --devnet D" for each in (plan, propose)
-        )
-        command = plan.command(words.partition(" ")[0], example=example)(run)
-        propose.add_command(command)
-        return command
+        for group, options in ((plan, connection_options), (propose, writing_options)):
+            # Decorators append to this list, so each command needs a copy.
+            vars(run)["__click_params__"] = list(vars(build)["__click_params__"])
+            group.command(words.partition(" ")[0], example=example)(options(run))
 
     return register
 
@@ -165,6 +166,7 @@ def _propose(change: Change, connection: Connection) -> None:
         answering = await answering_nodes(ledger)
         print_warnings([*namespace_warnings(planned), *quorum_warnings(planned, answering)])
         print_warnings(await removal_warnings(ledger, change))
+        warn_of_one_vote(connection.co_signers)
         return await ledger.submit(propose_operation(planned.ground, planned.change))
 
     print_outcome(connection.run_up_to_date(work))

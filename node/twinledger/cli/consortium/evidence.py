@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
@@ -19,9 +19,10 @@ from twinledger.cli.shell.output import (
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
 from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
+from twinledger.files.text import as_written
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.evidence import Claim, Evidence
+from twinledger.ledger.heads.evidence import Claim, Evidence, decode_evidence
 
 _KEY_DIGITS = 16
 
@@ -78,7 +79,7 @@ def show(witness: str, out: Path | None, connection: Connection) -> None:
 @evidence.command(example="twinledger consortium evidence submit maker/maker-1 --devnet D")
 @click.argument("witness", required=False)
 @click.option("--file", type=FILE, help="Evidence as `show --out` writes it.")
-@connection_options
+@writing_options
 def submit(witness: str | None, file: Path | None, connection: Connection) -> None:
     """Disqualifies the key that signed two contradicting versions of the ledger.
 
@@ -92,7 +93,7 @@ def submit(witness: str | None, file: Path | None, connection: Connection) -> No
     content = (
         _evidence_against(connection, witness or "").content
         if file is None
-        else read_file(file, Code.EVIDENCE_INVALID)
+        else as_written(read_file(file, Code.EVIDENCE_INVALID), decode_evidence)
     )
 
     async def work(ledger: Ledger) -> TransactionReceipt:

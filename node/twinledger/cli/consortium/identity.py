@@ -7,7 +7,7 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes, time_of
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
@@ -79,7 +79,7 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     help="The end of its validity.",
 )
 @sealed_option
-@connection_options
+@writing_options
 def add(
     name: str,
     role: str,
@@ -185,7 +185,7 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 
 @identity.command(example="twinledger identity revoke utility/gateway-1 --devnet D")
 @click.argument("name", metavar="MEMBER/NAME")
-@connection_options
+@writing_options
 def revoke(name: str, connection: Connection) -> None:
     """Revokes an identity for ever; its name is never used again."""
     receipt = connection.signing_for(name).run(lambda ledger: ledger.identities.revoke(name))
@@ -196,7 +196,7 @@ def revoke(name: str, connection: Connection) -> None:
 @click.argument("name", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, required=True, help="Where to write the new key.")
 @sealed_option
-@connection_options
+@writing_options
 def rotate(name: str, out: Path, sealed: bool, connection: Connection) -> None:
     """Gives an identity another key; the old one can no longer sign.
 

@@ -11,6 +11,7 @@ from twinledger.cli.shell.output import (
     print_fields,
     print_json,
     print_table,
+    print_warnings,
     time_text,
     wants_json,
 )
@@ -51,8 +52,14 @@ def print_outcome(receipt: TransactionReceipt) -> None:
     text = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
     if event.kind == "PROPOSED":
         vote = next_command(Step.VOTE, number=event.subject)
-        text += f"\nOthers vote, with --approve or --reject: {vote}"
+        text += f"\nOthers vote with --approve or --reject, or see the plan with neither: {vote}"
     click.echo(text)
+
+
+def warn_of_one_vote(co_signers: Collection[object]) -> None:
+    """Warns whoever may expect that further signatures are further votes."""
+    if co_signers:
+        print_warnings(["--also-sign casts no further vote: only the first admin who signs votes."])
 
 
 def change_text(change: Change) -> str:

@@ -7,14 +7,18 @@ import click
 from twinledger.cli.consortium.rendering import (
     basis_json,
     change_text,
+    plan_json,
     print_basis,
     print_outcome,
+    print_plan,
     print_proposals,
     proposal_json,
     replacement_warnings,
+    warn_of_one_vote,
 )
 from twinledger.cli.content.warnings import removal_warnings
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.arguments import hex_bytes
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_warnings, wants_json
@@ -23,10 +27,12 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import Proposal
+from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.removals import answering_nodes, check_removal
+
+_PLAN_BYTES = 32
 
 
 @exampled_command(example="twinledger consortium proposals --devnet D")
@@ -51,20 +57,29 @@ def proposals(connection: Connection) -> None:
         print_proposals(all_proposals, ground, now_us)
 
 
-@exampled_command(example="twinledger consortium vote 1 --approve --devnet D --as maker/admin")
+@exampled_command(
+    example="""
+twinledger consortium vote 1 --devnet D --as maker/admin
+twinledger consortium vote 1 --approve --devnet D --as maker/admin
+"""
+)
 @click.argument("number", type=click.IntRange(1))
-@click.option("--approve/--reject", default=None, help="The vote; one of the two is required.")
-@connection_options
-def vote(number: int, approve: bool | None, connection: Connection) -> None:
-    """Votes on a proposal for your member.
+@click.option("--approve/--reject", default=None, help="The vote; it cannot be taken back.")
+@click.option(
+    "--plan",
+    metavar="HEX",
+    help="Fail with PLAN_CHANGED, and cast nothing, unless the proposal has this plan.",
+)
+@writing_options
+def vote(number: int, approve: bool | None, plan: str | None, connection: Connection) -> None:
+    """Shows a proposal's plan or, with --approve or --reject, votes on it for your member.
 
     NUMBER is the proposal's, as `consortium proposals` lists it. The vote counts only for the
     change that is displayed; it is refused if the proposal makes another.
     """
-    if approve is None:
-        raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
+    expected = None if plan is None else hex_bytes(plan, _PLAN_BYTES, "--plan")
 
-    async def work(ledger: Ledger) -> TransactionReceipt:
+    async def work(ledger: Ledger) -> TransactionReceipt | None:
         all_proposals, now = (
             await ledger.proposals(),
             await ledger.consortium(allow_uncertified=True),
@@ -72,23 +87,60 @@ def vote(number: int, approve: bool | None, connection: Connection) -> None:
         proposal = next((each for each in all_proposals if each.number == number), None)
         if proposal is None:
             raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
+        if expected not in (None, proposal.plan):
+            raise LedgerError(Code.PLAN_CHANGED, f"the plan of {number} is {proposal.plan.hex()}")
+        if approve is None:
+            await _show_proposal(ledger, proposal, now)
+            return None
         if not wants_json():
-            text = change_text(proposal.change)
-            click.echo(f"Proposal {number} by {proposal.proposer}: {text}", err=True)
-            # Print the plan's hash: two join files may have the same names but different keys.
-            click.echo(f"Its plan is {proposal.plan.hex()}.", err=True)
+            click.echo(_heading(proposal), err=True)
             print_basis(now)
         if approve and isinstance(proposal.change, RemoveMember):
             await check_removal(ledger, now.plan(proposal.change))
             print_warnings(await removal_warnings(ledger, proposal.change))
+        warn_of_one_vote(connection.co_signers)
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
-    print_outcome(connection.run_up_to_date(work))
+    if (receipt := connection.run_up_to_date(work)) is not None:
+        print_outcome(receipt)
+
+
+def _heading(proposal: Proposal) -> str:
+    # With the plan's hash: two join files may have the same names but different keys.
+    return (
+        f"Proposal {proposal.number} by {proposal.proposer}: {change_text(proposal.change)}\n"
+        f"Its plan is {proposal.plan.hex()}."
+    )
+
+
+async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumState) -> None:
+    """Prints a proposal and, while it can be voted on, what it would do."""
+    ground = ground_of(now.consortium, now.protocol) if now.protocol else None
+    is_open = proposal.status_text(ground, ledger.now_us) == Status.OPEN
+    planned = now.plan(proposal.change) if is_open else None
+    answering = await answering_nodes(ledger) if planned else ()
+    if planned:
+        print_warnings(await removal_warnings(ledger, proposal.change))
+    if wants_json():
+        effects = planned and plan_json(planned, answering)
+        content = {"proposal": proposal_json(proposal), "effects": effects, "voted": False}
+        print_json({**content, "basis": basis_json(now)})
+        return
+    print_basis(now)
+    click.echo(f"{_heading(proposal)}\n")
+    print_proposals([proposal], ground, ledger.now_us)
+    if planned:
+        click.echo()
+        print_plan(planned, answering)
+        choice = f"--approve or --reject, and --plan {proposal.plan.hex()}"
+        click.echo(f"\nNo vote was cast. To vote on exactly this, add {choice}")
+    else:
+        click.echo("\nNo vote was cast, and none can be any more.")
 
 
 @exampled_command(example="twinledger consortium withdraw 1 --devnet D")
 @click.argument("number", type=click.IntRange(1))
-@connection_options
+@writing_options
 def withdraw(number: int, connection: Connection) -> None:
     """Withdraws a proposal of your member."""
     print_outcome(connection.submit(operations.withdraw(number)))
@@ -100,7 +152,7 @@ def withdraw(number: int, connection: Connection) -> None:
 @click.argument("node_id")
 @click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
 @click.option("--client-address", metavar="HOST:PORT", help="Where clients reach it.")
-@connection_options
+@writing_options
 def update_node(
     node_id: str, peer_address: str | None, client_address: str | None, connection: Connection
 ) -> None:
@@ -115,7 +167,7 @@ def update_node(
 @exampled_command(example="twinledger consortium replace-node utility-1 join.json --devnet D")
 @click.argument("node_id")
 @click.argument("join_file", type=FILE)
-@connection_options
+@writing_options
 def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
     """Replaces your member's node by the node of a join file.
 
@@ -146,7 +198,7 @@ def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
 
 @exampled_command(example="twinledger consortium bring-node join.json --profile recovered.toml")
 @click.argument("join_file", type=FILE)
-@connection_options
+@writing_options
 def bring_node(join_file: Path, connection: Connection) -> None:
     """Gives your member a node again, after a recovery left it without one.
 

@@ -16,12 +16,7 @@ from twinledger.cli.content.rendering import (
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import (
-    Connection,
-    also_sign_option,
-    authors_of,
-    connection_options,
-)
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import expected_version_option
@@ -52,9 +47,8 @@ twinledger twin attach patient-3 'Jane Doe.png' --name scans/1 --devnet D
 @click.option("--type", "media_type", default="", help="Its media type. Default: by its suffix.")
 @holder_options
 @expected_version_option
-@also_sign_option
 @dry_run_option
-@connection_options
+@writing_options
 def attach(
     *,
     twin_id: str,
@@ -64,7 +58,6 @@ def attach(
     readers: tuple[str, ...],
     copies: int | None,
     expected_version: int | None,
-    also: tuple[Path, ...],
     dry_run: bool,
     connection: Connection,
 ) -> None:
@@ -73,7 +66,7 @@ def attach(
     Without --for, a new file is for your own member alone. If this is interrupted, run it again: it
     continues.
     """
-    authors, public_name = authors_of(connection, also), _public_name(source, name)
+    public_name = _public_name(source, name)
 
     async def work(ledger: Ledger) -> None:
         with progress_bar() as progress:
@@ -89,7 +82,7 @@ def attach(
                 resume_folder=_resume_folder(),
                 dry_run=dry_run,
             )
-        result = await submit_or_simulate(ledger, [put], authors, dry_run=dry_run)
+        result = await submit_or_simulate(ledger, [put], dry_run=dry_run)
         warnings = await put_warnings(ledger, twin_id, [put], readers)
         print_result(result, warnings, notes=reader_lines([put]))
 

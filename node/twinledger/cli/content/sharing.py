@@ -1,10 +1,7 @@
 """`twin share`, `twin unshare` and `twin erase`."""
 
-import functools
 import sys
-from collections.abc import Callable
-from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 
@@ -13,12 +10,7 @@ from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import (
-    Connection,
-    also_sign_option,
-    authors_of,
-    connection_options,
-)
+from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
@@ -34,32 +26,17 @@ _NAME = click.argument("name")
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
-def _changes_content(command: Callable[..., None]) -> Callable[..., Any]:
-    """Adds the common options; the command gets those for the SDK as `sending`."""
-
-    @also_sign_option
-    @dry_run_option
-    @connection_options
-    @functools.wraps(command)
-    def with_options(
-        *, also: tuple[Path, ...], dry_run: bool, connection: Connection, **arguments: Any
-    ) -> None:
-        sending = {"authors": authors_of(connection, also), "dry_run": dry_run}
-        command(sending=sending, connection=connection, **arguments)
-
-    return with_options
-
-
 @exampled_command(example="twinledger twin share pump-7 price member:regulator --devnet D")
 @twin_argument
 @_NAME
 @_READERS
-@_changes_content
+@dry_run_option
+@writing_options
 def share(
     twin_id: str,
     name: str,
     readers: tuple[str, ...],
-    sending: dict[str, Any],
+    dry_run: bool,
     connection: Connection,
 ) -> None:
     """Adds readers to the private properties and files at or below NAME.
@@ -69,7 +46,9 @@ def share(
     """
 
     async def work(ledger: Ledger) -> None:
-        result = await ledger.content.share(twin_id, name, checked_readers(readers), **sending)
+        result = await ledger.content.share(
+            twin_id, name, checked_readers(readers), dry_run=dry_run
+        )
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
         shared = f"Shared {', '.join(map(content_name, paths))}."
@@ -83,12 +62,13 @@ def share(
 @twin_argument
 @_NAME
 @_READERS
-@_changes_content
+@dry_run_option
+@writing_options
 def unshare(
     twin_id: str,
     name: str,
     readers: tuple[str, ...],
-    sending: dict[str, Any],
+    dry_run: bool,
     connection: Connection,
 ) -> None:
     """Removes readers from the private properties and files at or below NAME.
@@ -97,7 +77,9 @@ def unshare(
     taken back.
     """
     result = connection.run(
-        lambda ledger: ledger.content.unshare(twin_id, name, checked_readers(readers), **sending)
+        lambda ledger: ledger.content.unshare(
+            twin_id, name, checked_readers(readers), dry_run=dry_run
+        )
     )
     notes = [f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, [_NOT_TAKEN_BACK], notes=notes)
@@ -113,13 +95,14 @@ twinledger twin erase patient-3 --all --yes --devnet D
 @click.argument("name", default="")
 @click.option("--all", "everything", is_flag=True, help="Erase all of the twin's, without a NAME.")
 @click.option("--yes", is_flag=True, help="Do not ask first.")
-@_changes_content
+@dry_run_option
+@writing_options
 def erase(
     twin_id: str,
     name: str,
     everything: bool,
     yes: bool,
-    sending: dict[str, Any],
+    dry_run: bool,
     connection: Connection,
 ) -> None:
     """Erases every version of the private properties and files at or below NAME, for good.
@@ -141,10 +124,10 @@ def erase(
     if warnings and not contents:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {warnings[0]}")
     present = [each for each in contents if not each.erased]
-    if present and not (yes or sending["dry_run"]):
+    if present and not (yes or dry_run):
         _confirm(twin_id, present)
     result = connection.run(
-        lambda ledger: ledger.content.erase(twin_id, name, everything=everything, **sending)
+        lambda ledger: ledger.content.erase(twin_id, name, everything=everything, dry_run=dry_run)
     )
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]

@@ -13,7 +13,7 @@ from twinledger.cli.rules.checking import (
 )
 from twinledger.cli.rules.reading import print_text_and_needs, scope_text
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json
@@ -52,7 +52,7 @@ twinledger rule add service.rule --accept --devnet D
 )
 @click.option("--accept", is_flag=True, help="Also bind your own company's twins by it.")
 @dry_run_option
-@connection_options
+@writing_options
 def add(
     file: Path, offer_to: tuple[str, ...], accept: bool, dry_run: bool, connection: Connection
 ) -> None:
@@ -125,7 +125,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 @exampled_command(example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
 @dry_run_option
-@connection_options
+@writing_options
 def accept(name: str, dry_run: bool, connection: Connection) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
@@ -229,7 +229,7 @@ twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
     help="End all its versions so far, for every member and for good. Only for your own rules.",
 )
 @dry_run_option
-@connection_options
+@writing_options
 def disable(name: str, everywhere: bool, dry_run: bool, connection: Connection) -> None:
     """Frees your company's twins from a rule. What it has done so far stays.
 

@@ -20,12 +20,14 @@ from twinledger.cli.shell.advice import (
 )
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
 from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.cli.shell.sending import Sending
 from twinledger.client import (
     Identity,
     Ledger,
     Operation,
     OutcomeUnknown,
     Profile,
+    Rejected,
     TransactionReceipt,
     connect,
 )
@@ -42,7 +44,30 @@ _UNCERTIFIED_WARNING: Final = (
 )
 _LEADER_SECONDS: Final = 2.0
 
+_ABSENT: Final = frozenset(
+    {
+        Code.TWIN_NOT_FOUND,
+        Code.MODEL_NOT_FOUND,
+        Code.UNKNOWN_RULE,
+        Code.IDENTITY_NOT_FOUND,
+        Code.CONTENT_NOT_FOUND,
+        Code.BLOCK_NOT_FOUND,
+    }
+)
+
 Result = TypeVar("Result")
+
+
+class _AbsentFromOldState(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """A record is not in the newest certified state, which is old."""
+
+    @property
+    def next_step(self) -> str:
+        """The advice: the usual one, to create the record, may be wrong."""
+        return (
+            "It may be newer than what can be proven, so do not make it again. Ask with"
+            " --unverified for a node's word, or when enough members sign again."
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,12 +98,14 @@ class Connection:
         timeout_seconds: The timeout of each call.
         verify: Whether reads must be proven.
         node: The id or client address of the first node to try; None for the profile's choice.
+        co_signers: The identities that sign each transaction after the target's.
     """
 
     target: Target
     timeout_seconds: float
     verify: bool = True
     node: str | None = None
+    co_signers: tuple[Identity, ...] = ()
 
     @property
     def profile_file(self) -> Path | None:
@@ -111,6 +138,7 @@ class Connection:
         """Connects, does the work, and disconnects."""
         # Read a devnet's profile again: this very command may have recorded a certificate in it.
         trusted = self.target.devnet.profile if self.target.devnet else self.target.trusted
+        sending = Sending(self.co_signers)
 
         async def connected() -> Result:
             async with connect(
@@ -120,14 +148,18 @@ class Connection:
                 timeout_seconds=self.timeout_seconds,
                 verify=self.verify,
             ) as ledger:
+                sending.attach(ledger)
                 try:
-                    return await work(ledger)
+                    return await sending.run(work(ledger))
                 except OutcomeUnknown as error:
                     if leaderless := await _without_leader(ledger):
                         # The write itself reports only a timeout; the missing leader is the cause.
                         raise OutcomeUnknown(error.transaction, leaderless) from error
                     raise
                 except LedgerError as error:
+                    is_absent = error.code in _ABSENT and not isinstance(error, Rejected)
+                    if is_absent and ledger.uncertified_height:
+                        raise _AbsentFromOldState(error.code, error.detail) from error
                     if error.code is not Code.NOT_AGREED:
                         raise
                     own = ["--node", node] if (node := self._own_node()) else []
@@ -139,7 +171,11 @@ class Connection:
                     if ledger.uncertified_height:
                         self._warn_uncertified(ledger.uncertified_height)
 
-        result = asyncio.run(connected())
+        try:
+            result = asyncio.run(connected())
+        except KeyboardInterrupt:
+            sending.print_interruption()
+            raise
         if self.target.devnet is not None and _may_change_nodes(result):
             from twinledger.devnet.control import Devnet  # needs the extra `node`
             from twinledger.devnet.updating import update_folder
@@ -327,25 +363,40 @@ def _of_devnet(folder: Path, identity: str | None, ask: AskPassphrase) -> Target
     )
 
 
-also_sign_option = click.option(
-    "--also-sign",
-    "also",
-    type=FILE,
-    multiple=True,
-    metavar="KEY",
-    help="Another identity's key file, which signs too.",
-)
+def also_sign_option(command: Command) -> Callable[..., Any]:
+    """Adds `--also-sign`; the command gets the identities of those keys as `co_signers`."""
+
+    @click.option(
+        "--also-sign",
+        "also",
+        type=FILE,
+        multiple=True,
+        metavar="KEY",
+        help="Another identity's key file, which signs too, as a sign-off may demand. Repeatable.",
+    )
+    @functools.wraps(command)
+    def with_co_signers(*args: Any, also: tuple[Path, ...], **kwargs: Any) -> Any:
+        co_signers = tuple(Identity.load(path, ask_passphrase) for path in also)
+        return command(*args, co_signers=co_signers, **kwargs)
+
+    return with_co_signers
 
 
-def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity, ...]:
-    """Returns the signing identities, the connection's own first.
+def writing_options(command: Command) -> Callable[..., Any]:
+    """Adds the options of a command that sends transactions; the command gets `connection`.
 
-    Raises:
-        LedgerError: KEY_EXPOSED, KEY_LOCKED or CONFIG_INVALID, naming the file.
+    The keys of `--also-sign` sign every transaction that is sent over that connection.
     """
-    own = connection.target.identity
-    others = [Identity.load(path, ask_passphrase) for path in also]
-    return (own, *others) if own else tuple(others)
+
+    @connection_options
+    @also_sign_option
+    @functools.wraps(command)
+    def with_signers(
+        *args: Any, connection: Connection, co_signers: tuple[Identity, ...], **kwargs: Any
+    ) -> Any:
+        return command(*args, connection=replace(connection, co_signers=co_signers), **kwargs)
+
+    return with_signers
 
 
 def find_caller(

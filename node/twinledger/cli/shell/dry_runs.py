@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.rendering import event_lines, print_differences
-from twinledger.client import Identity, Ledger, Operation, Simulation, TransactionReceipt
+from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 
@@ -18,12 +18,12 @@ dry_run_option = click.option(
 
 
 async def submit_or_simulate(
-    ledger: Ledger, changes: Sequence[Operation], authors: Sequence[Identity], *, dry_run: bool
+    ledger: Ledger, changes: Sequence[Operation], *, dry_run: bool
 ) -> TransactionReceipt | Simulation:
     """Submits a transaction or, in a dry run, asks what it would do."""
     if dry_run:
-        return await ledger.simulate(*changes, co_authors=[each.name for each in authors[1:]])
-    return await ledger.submit(*changes, authors=authors)
+        return await ledger.simulate(*changes)
+    return await ledger.submit(*changes)
 
 
 def print_result(
@@ -43,13 +43,19 @@ def print_result(
         print_warnings(warnings)
 
 
+def simulated_events(simulation: Simulation) -> list[str]:
+    """Returns a line for each event that a transaction would cause."""
+    lines = event_lines(simulation.receipt)
+    return [f"would be {line.strip().removesuffix(', version 0')}" for line in lines]
+
+
 def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
     """Prints the effects that a transaction would have, and how each twin would differ."""
     if wants_json():
         print_json(to_json(simulation) | warnings_json(warnings))
         return
-    for line in event_lines(simulation.receipt):
-        click.echo(f"would be {line.strip().removesuffix(', version 0')}")
+    for line in simulated_events(simulation):
+        click.echo(line)
     for twin_id, differences in simulation.differences.items():
         if differences:
             click.echo(f"\n{printable(twin_id)}")

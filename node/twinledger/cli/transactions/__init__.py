@@ -3,5 +3,6 @@
 They submit operations that are written as JSON, and show transactions and blocks. They know no
 single kind of operation, so a new one needs no change here.
 
-Read in this order: ``tx`` (the commands), ``submitting`` (the work of `tx submit`), ``block``.
+Read in this order: ``tx`` (the commands), ``lines`` (their input), ``screening`` (its checks),
+``submitting`` and ``dry_run`` (the work of `tx submit`), ``block``.
 """

@@ -1,10 +1,11 @@
-"""The work of `tx submit` and `tx sign`: read lines of JSON, submit them, report each outcome."""
+"""The work of `tx submit` and `tx sign`: submit lines of JSON, and report each outcome."""
 
 import asyncio
+import io
 import sys
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
-from typing import Final, Self
+from typing import Self
 
 import click
 from rich.console import Console
@@ -12,7 +13,6 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection, Target
-from twinledger.cli.shell.dry_runs import print_simulation
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import (
     print_json,
@@ -23,36 +23,33 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.shell.sending import Sending
+from twinledger.cli.transactions.lines import Line, groups_of, only_transaction
+from twinledger.cli.transactions.screening import Screening
 from twinledger.client import (
-    Code,
+    Identity,
     Ledger,
     LedgerError,
-    Operation,
     OutcomeUnknown,
     Proof,
-    Simulation,
     Stage,
     TransactionReceipt,
     TransactionResult,
     Wait,
-    operations,
     proofs,
 )
 from twinledger.client.connection.ledger_time import LedgerTime
-from twinledger.client.content.private_paths import TWINS_MAX, overlap, path_of
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.ledger import json_form, names
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.untrusted import excerpt
-from twinledger.v1.operation_pb2 import UpdateTwin
-
-_GROUP: Final = 32
-"""How many lines are read ahead, and how many twins are looked up at once."""
+from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
 
 
 class Report:
-    """Counts and prints outcomes, with a progress display if standard error is a terminal."""
+    """Counts and prints outcomes, with a progress display if standard error is a terminal.
+
+    Every line that was passed to the SDK is counted once, however the command ends.
+    """
 
     def __init__(self) -> None:
         self._progress = Progress(
@@ -65,46 +62,63 @@ class Report:
             disable=wants_json() or not sys.stderr.isatty(),
         )
         self._task = self._progress.add_task("tx submit", total=None)
-        self._line_numbers: list[int] = []  # indexed by `TransactionResult.position`
-        self._warnings: dict[int, list[str]] = {}  # by line, until its outcome is known
+        self._in_flight: dict[int, tuple[Line, SignedTransaction]] = {}  # by position
+        self._answered = asyncio.Event()
+        self._sent = 0
+        self._last_line = 0
         self._warned: set[str] = set()
         self.done = 0
         self.failed = 0
-        self.unknown = 0
+
+    @property
+    def unknown(self) -> int:
+        """How many lines were sent, and have no known outcome."""
+        return self._sent - self.done - self.failed
 
     def __enter__(self) -> Self:
         self._progress.start()
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._progress.stop()
+        for position, (_line, transaction) in list(self._in_flight.items()):
+            error = OutcomeUnknown(transaction, "the command ended before its outcome came")
+            self.add_outcome(TransactionResult(position, transaction, None, error))
         if not wants_json():
             unknown = f", {self.unknown} not known" if self.unknown else ""
             click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
             print_warnings(sorted(self._warned))
+        if kind is KeyboardInterrupt:
+            rest = f"No line after line {self._last_line}" if self._sent else "Nothing"
+            click.echo(f"Interrupted. {rest} was sent.", err=True)
 
-    def add_sent(self, line_number: int, transaction: Sequence[Operation]) -> None:
-        """Records that the transaction of this line was passed to the SDK."""
-        self._line_numbers.append(line_number)
-        self._warnings[line_number] = read_warnings(transaction)
-        self._progress.update(self._task, total=len(self._line_numbers))
+    async def wait_for_in_flight(self, count_max: int) -> None:
+        """Waits until at most so many lines have no outcome yet."""
+        while len(self._in_flight) > count_max:
+            self._answered.clear()
+            await self._answered.wait()
+
+    def add_sent(self, line: Line, transaction: SignedTransaction) -> None:
+        """Records that the transaction of this line is passed to the SDK."""
+        self._in_flight[self._sent] = line, transaction
+        self._sent, self._last_line = self._sent + 1, line.number
+        self._progress.update(self._task, total=self._sent)
 
     def add_outcome(self, outcome: TransactionResult) -> None:
         """Counts and prints the outcome of one transaction."""
-        line_number, error = self._line_numbers[outcome.position], outcome.error
-        warnings = self._warnings.pop(line_number)
+        (line, _), error = self._in_flight.pop(outcome.position), outcome.error
+        self._answered.set()
+        warnings = read_warnings(line.operations)
         self._warned.update(warnings)
         self._progress.advance(self._task)
         if error is None:
             self.done += 1
-        elif isinstance(error, OutcomeUnknown):
-            self.unknown += 1
-        else:
+        elif not isinstance(error, OutcomeUnknown):
             self.failed += 1
         if wants_json():
             print_json_line(
                 {
-                    "line": line_number,
+                    "line": line.number,
                     "transaction_id": outcome.transaction.id,
                     "stage": outcome.status.stage if outcome.status else None,
                     "receipt": outcome.status.receipt if outcome.status else None,
@@ -113,152 +127,73 @@ class Report:
                 }
             )
         elif error is not None:
-            click.echo(
-                f"line {line_number}: {error.summary}\n  Next: {completed(error.next_step)}",
-                err=True,
-            )
+            print_failure(line, error)
 
 
-def _transactions(lines: Iterable[bytes]) -> Iterator[tuple[int, list[Operation]]]:
-    """Yields the number and the operations of each line that is not blank.
-
-    Raises:
-        LedgerError: A line is invalid. The error names it.
-    """
-    for number, line in enumerate(lines, 1):
-        if not line.strip():
-            continue
-        try:
-            yield number, _operations(line)
-        except LedgerError as error:
-            detail = f"line {number}: {error.detail}" if error.detail else f"line {number}"
-            raise LedgerError(error.code, detail) from error
-
-
-def _operations(line: bytes) -> list[Operation]:
-    try:
-        content = json_form.parse(line.decode())
-    except UnicodeDecodeError:
-        raise LedgerError(Code.BAD_REQUEST, "it is not UTF-8") from None
-    if not isinstance(content, list):
-        return [operations.from_json(content)]
-    if not content:
-        raise LedgerError(Code.NO_OPERATIONS)
-    return [operations.from_json(each, f"[{index}]") for index, each in enumerate(content)]
-
-
-class _Screening:
-    """Keeps plain values of private properties from being sent: a refused line is in a block too.
-
-    It asks about each twin once, so it misses a property that becomes private during the run.
-    """
-
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
-        self._private: dict[str, list[str]] = {}
-
-    async def look_up(self, transactions: Iterable[Sequence[Operation]]) -> None:
-        """Learns the private properties of the twins that these update, several twins at a time."""
-        if len(self._private) >= TWINS_MAX:
-            self._private.clear()
-        changed = {update.twin_id for each in transactions for update in _updates(each)}
-        unknown = [twin_id for twin_id in changed if twin_id not in self._private]
-        for start in range(0, len(unknown), _GROUP):
-            lookups = map(self._look_up, unknown[start : start + _GROUP])
-            for result in await asyncio.gather(*lookups, return_exceptions=True):
-                if result is not None:
-                    raise result
-
-    async def _look_up(self, twin_id: str) -> None:
-        try:
-            names.twin_id(twin_id)
-        except LedgerError:
-            self._private[twin_id] = []  # no node accepts the line, and that is its outcome
-        else:
-            self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
-
-    async def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
-        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property."""
-        await self.look_up([transaction])
-        for update in _updates(transaction):
-            for path in map(path_of, update.changes):
-                if any(overlap(path, each) for each in self._private[update.twin_id]):
-                    line = f"line {line_number}" if line_number else "it"
-                    detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
-                    raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-
-
-def _updates(transaction: Sequence[Operation]) -> list[UpdateTwin]:
-    return [each.update_twin for each in transaction if each.update_twin.changes]
-
-
-def _groups(lines: Iterable[bytes], size: int) -> Iterator[dict[int, list[Operation]]]:
-    """Yields transactions by line number, `size` at a time; then raises for an invalid line."""
-    group = {}
-    try:
-        for number, transaction in _transactions(lines):
-            group[number] = transaction
-            if len(group) == size:
-                yield group
-                group = {}
-    except LedgerError:
-        yield group
-        raise
-    yield group
+def print_failure(line: Line, error: LedgerError) -> None:
+    """Prints the error of one line, for people."""
+    text = f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}"
+    click.echo(text, err=True)
 
 
 async def submit_lines(
-    ledger: Ledger, lines: Iterable[bytes], report: Report, *, wait: Wait, window: int
+    ledger: Ledger,
+    file: io.BufferedIOBase,
+    report: Report,
+    *,
+    check_first: bool,
+    wait: Wait,
+    window: int,
 ) -> None:
-    """Submits every line as a transaction, with up to `window` of them in flight.
+    """Submits every line as a transaction, with up to `window` of them in flight, until Ctrl-C.
 
     Raises:
-        LedgerError: A line is invalid, or would disclose a private value. The lines before it have
-            their outcomes by then.
+        LedgerError: A line is invalid, or would disclose a private value. With `check_first`
+            nothing was sent; otherwise the lines before it have their outcomes by then.
     """
-    screening = _Screening(ledger)
+    screening, sending = Screening(ledger), Sending.of(ledger)
+    if check_first:
+        await screening.check_file(file)
 
-    async def transactions() -> AsyncIterator[Sequence[Operation]]:
-        for group in _groups(lines, min(window, _GROUP)):
-            await screening.look_up(group.values())
-            for number, transaction in group.items():
-                await screening.check(transaction, number)
-                report.add_sent(number, transaction)
+    async def screened() -> AsyncIterator[list[Line]]:
+        async for group in groups_of(file, min(window, TRANSACTIONS_MAX)):
+            # Lines are signed only when there is room for them, so none waits while it ages.
+            await report.wait_for_in_flight(window - len(group))
+            await screening.look_up(line.operations for line in group)
+            for count, line in enumerate(group):
+                try:
+                    await screening.check(line.operations, line.number)
+                except LedgerError:
+                    yield group[:count]
+                    raise
+            yield group
+
+    async def transactions() -> AsyncIterator[SignedTransaction]:
+        groups = screened()
+        while (group := await sending.unless_interrupted(anext(groups, None))) is not None:
+            signed = ledger.sign_many([line.operations for line in group])
+            for line, transaction in zip(group, signed, strict=True):
+                report.add_sent(line, transaction)
                 yield transaction
 
-    async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
-        report.add_outcome(outcome)
+    with sending.in_flight():
+        async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
+            report.add_outcome(outcome)
 
 
-def _only_transaction(lines: Iterable[bytes], option: str) -> list[Operation]:
-    transactions = [transaction for _, transaction in _transactions(lines)]
-    if len(transactions) != 1:
-        raise click.UsageError(f"{option} is for one transaction, not {len(transactions)}")
-    return transactions[0]
-
-
-def sign_line(lines: Iterable[bytes], target: Target) -> SignedTransaction:
+def sign_line(
+    file: io.BufferedIOBase, target: Target, co_signers: Sequence[Identity]
+) -> SignedTransaction:
     """Signs one transaction without asking any node, so its expiry goes by this machine's clock."""
     return sign_transaction(
         target.trusted.chain_id,
-        [target.identity] if target.identity else [],
-        _only_transaction(lines, "this command"),
+        [target.identity, *co_signers] if target.identity else co_signers,
+        only_transaction(file, "this command"),
         LedgerTime().expiry_us(),
     )
 
 
-def simulate_line(lines: Iterable[bytes], connection: Connection) -> None:
-    """Prints what one transaction would do, or raises the error that it would get."""
-    transaction = _only_transaction(lines, "--dry-run")
-
-    async def work(ledger: Ledger) -> Simulation:
-        await _Screening(ledger).check(transaction)
-        return await ledger.simulate(*transaction)
-
-    print_simulation(connection.run(work), read_warnings(transaction))
-
-
-def submit_with_receipt(lines: Iterable[bytes], out: Path, connection: Connection) -> None:
+def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connection) -> None:
     """Submits one transaction, waits until its block is certified, and writes the verified proof.
 
     Raises:
@@ -266,11 +201,11 @@ def submit_with_receipt(lines: Iterable[bytes], out: Path, connection: Connectio
             error says which.
         click.FileError: The file cannot be written. That is checked before submitting.
     """
-    content = _only_transaction(lines, "--receipt")
+    content = only_transaction(file, "--receipt")
     _check_writable(out)
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
-        await _Screening(ledger).check(content)
+        await Screening(ledger).check(content)
         transaction = ledger.sign(*content)
         receipt = await ledger.send(transaction)
         try:

@@ -1,26 +1,34 @@
 """`twinledger tx`: submit transactions, look up their status, and prove their outcome."""
 
+import io
+import sys
 from pathlib import Path
-from typing import BinaryIO
 
 import click
 
 from twinledger.cli.shell.arguments import hex_bytes
-from twinledger.cli.shell.connection import Connection, Target, connection_options, target_options
+from twinledger.cli.shell.connection import (
+    Connection,
+    Target,
+    also_sign_option,
+    connection_options,
+    target_options,
+    writing_options,
+)
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import event_lines, outcome_text
+from twinledger.cli.transactions.dry_run import simulate_lines
 from twinledger.cli.transactions.submitting import (
     Report,
     sign_line,
-    simulate_line,
     submit_lines,
     submit_with_receipt,
 )
-from twinledger.client import Wait, proofs
+from twinledger.client import Identity, Wait, proofs
 from twinledger.client.ledger import WINDOW
 from twinledger.v1 import transaction_pb2
 
@@ -67,11 +75,11 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 )
 @click.option("--in-order", is_flag=True, help="Send each line only when the previous one is done.")
 @dry_run_option
-@connection_options
+@writing_options
 @click.pass_context
 def submit(
     ctx: click.Context,
-    file: BinaryIO,
+    file: io.BufferedIOBase,
     wait: str,
     receipt: Path | None,
     in_order: bool,
@@ -83,12 +91,17 @@ def submit(
     docs/cli.md describes the lines; - reads them from standard input. Many are sent at once, so use
     --in-order if a line depends on an earlier one. With --json each outcome is printed as one line
     when it arrives, and its `line` says which input it belongs to. Exits 1 if any transaction had
-    no effect or its outcome is not known. --dry-run takes a single transaction.
+    no effect or its outcome is not known.
+
+    A file is checked whole before anything is sent; standard input is sent as it comes. Ctrl-C
+    waits for the lines in flight, and names the last one that was sent.
     """
+    check_first = file.seekable() and file is not getattr(sys.stdin, "buffer", None)
     if dry_run:
         if receipt is not None:
             raise click.UsageError("a dry run has no proof: leave out --receipt")
-        simulate_line(file, connection)
+        if not connection.run(lambda ledger: simulate_lines(ledger, file, check_first=check_first)):
+            ctx.exit(1)
         return
     if receipt is not None:
         submit_with_receipt(file, receipt, connection)
@@ -97,7 +110,9 @@ def submit(
     window = 1 if in_order else WINDOW
     with report:
         connection.run(
-            lambda ledger: submit_lines(ledger, file, report, wait=Wait(wait), window=window)
+            lambda ledger: submit_lines(
+                ledger, file, report, check_first=check_first, wait=Wait(wait), window=window
+            )
         )
     if report.failed or report.unknown:
         ctx.exit(1)
@@ -105,15 +120,17 @@ def submit(
 
 @tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
+@also_sign_option
 @target_options
-def sign(file: BinaryIO, target: Target) -> None:
+def sign(file: io.BufferedIOBase, target: Target, co_signers: tuple[Identity, ...]) -> None:
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
     minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once. The
     output is JSON in any case; with --json errors are too.
     """
-    print_json(transaction_pb2.SignedTransaction.FromString(sign_line(file, target).raw))
+    signed = sign_line(file, target, co_signers)
+    print_json(transaction_pb2.SignedTransaction.FromString(signed.raw))
 
 
 @tx.command(example="twinledger tx status 64HEX --devnet D")

@@ -7,7 +7,7 @@ import click
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import Connection, also_sign_option, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
@@ -118,8 +118,8 @@ def explain(about: str, twin_id: str, path: str, connection: Connection) -> None
 
 
 def _changes_policy(build: Callable[..., Operation]) -> Callable[..., Any]:
-    """Applies `submits`, and adds `--expected-version` and `--also-sign`."""
-    return expected_version_option(also_sign_option(submits(build)))
+    """Applies `submits`, and adds `--expected-version`."""
+    return expected_version_option(submits(build))
 
 
 @access.command(

@@ -3,19 +3,13 @@
 from collections.abc import Mapping
 from contextlib import aclosing
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import click
 
 from twinledger.cli.shell.arguments import seconds_of, value_of
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import (
-    Connection,
-    also_sign_option,
-    authors_of,
-    connection_options,
-)
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
@@ -68,10 +62,9 @@ twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gat
     is_flag=True,
     help="Wait for the answer; exit with 1 if it is an error, or none comes.",
 )
-@also_sign_option
 @dry_run_option
 @full_option
-@connection_options
+@writing_options
 def send_command(
     twin_id: str,
     name: str,
@@ -79,22 +72,20 @@ def send_command(
     within: int,
     device: str,
     wait: bool,
-    also: tuple[Path, ...],
     dry_run: bool,
     full: bool,
     connection: Connection,
 ) -> None:
     """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
-    authors = authors_of(connection, also)
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> CommandOutcome | Simulation:
         value = value_of(meant["request"])
         if dry_run:
             due = ledger.now_us + within * 1_000_000
             operation = operations.send_command(twin_id, name, value, deadline=due, device=device)
-            return await ledger.simulate(operation, co_authors=[each.name for each in authors[1:]])
+            return await ledger.simulate(operation)
         sent = await ledger.twins.command(
-            twin_id, name, value, within_seconds=within, device=device, wait=False, authors=authors
+            twin_id, name, value, within_seconds=within, device=device, wait=False
         )
         if not wants_json():
             click.echo(f"Sent {name} to {twin_id} as request {sent.number}.")
@@ -176,7 +167,6 @@ twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.tom
 @click.argument("number", type=click.IntRange(1))
 @value_argument("result", "null")
 @click.option("--error", metavar="TEXT", help="Answer that it failed, and why.")
-@also_sign_option
 @submits
 def answer(twin_id: str, name: str, number: int, result: str, error: str | None) -> Operation:
     """Answers a request as a device: it is done, with a VALUE if it has a result, or it failed."""

@@ -13,7 +13,7 @@ import click
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
@@ -79,7 +79,7 @@ twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
     help="Send each sample in a transaction of its own, so that rules see every one. Much slower.",
 )
 @dry_run_option
-@connection_options
+@writing_options
 def record(
     twin_id: str,
     series: str,
@@ -127,8 +127,8 @@ def record(
         with spinner(f"Recording {content.name}") if content else nullcontext():
             result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
     except KeyboardInterrupt:
-        if content and not wants_json():
-            click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
+        if content and not dry_run:
+            click.echo(_RESUME, err=True)
         raise
     if isinstance(result, Simulation):
         print_simulation(result, warnings)

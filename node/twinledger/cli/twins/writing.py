@@ -4,7 +4,6 @@ import functools
 import json
 from collections.abc import Callable, Collection, Mapping
 from difflib import get_close_matches
-from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -14,12 +13,7 @@ from twinledger.cli.content.rendering import reader_lines
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import (
-    Connection,
-    also_sign_option,
-    authors_of,
-    connection_options,
-)
+from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json
@@ -66,26 +60,19 @@ _OBSERVED = click.option(
 def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     """Turns a function that returns an operation into a command that submits it.
 
-    The command gains `--dry-run` and the connection options, and prints the receipt. If
-    it also has the option `--also-sign`, those identities sign too.
+    The command gains `--dry-run` and `writing_options`, and prints the receipt.
     """
 
     @dry_run_option
-    @connection_options
+    @writing_options
     @functools.wraps(build)
-    def submit(
-        *,
-        dry_run: bool,
-        connection: Connection,
-        also: tuple[Path, ...] = (),
-        **arguments: Any,
-    ) -> None:
-        operation, authors = build(**arguments), authors_of(connection, also)
+    def submit(*, dry_run: bool, connection: Connection, **arguments: Any) -> None:
+        operation = build(**arguments)
         warnings = read_warnings([operation])
 
         async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
             async def attempt(meant: Operation) -> TransactionReceipt | Simulation:
-                return await submit_or_simulate(ledger, [meant], authors, dry_run=dry_run)
+                return await submit_or_simulate(ledger, [meant], dry_run=dry_run)
 
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
@@ -145,7 +132,7 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
 @holder_options
 @_OBSERVED
 @dry_run_option
-@connection_options
+@writing_options
 def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Creates a twin, owned by the member that signs.
 
@@ -161,7 +148,7 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
         return await as_meant(
             ledger,
             typed,
-            lambda meant: submit_or_simulate(ledger, [_creation(meant)], (), dry_run=dry_run),
+            lambda meant: submit_or_simulate(ledger, [_creation(meant)], dry_run=dry_run),
         )
 
     if typed["readers"]:
@@ -230,7 +217,7 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 @expected_version_option
 @_OBSERVED
 @dry_run_option
-@connection_options
+@writing_options
 def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Changes properties of a twin, all or none.
 
@@ -255,14 +242,14 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         puts: list[Operation] = []
         if typed["readers"] or any(private_arguments(typed, name, paths) for name in _VALUED):
             plain, puts = await _staged(ledger, typed, paths, dry_run=dry_run)
-            result = await submit_or_simulate(ledger, [*plain, *puts], (), dry_run=dry_run)
+            result = await submit_or_simulate(ledger, [*plain, *puts], dry_run=dry_run)
         elif typed["copies"]:
             raise click.UsageError(_COPIES_ALONE)
         else:
             result = await as_meant(
                 ledger,
                 typed,
-                lambda meant: submit_or_simulate(ledger, [_update(meant)], (), dry_run=dry_run),
+                lambda meant: submit_or_simulate(ledger, [_update(meant)], dry_run=dry_run),
             )
         warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
         print_result(result, warnings, notes=reader_lines(puts))
@@ -359,16 +346,14 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --un
 @click.option("--delete", multiple=True, metavar="PATH", help="Delete a reported property.")
 @click.option("--delete-desired", multiple=True, metavar="PATH", help="Delete a desired property.")
 @click.option("--unrelate", multiple=True, metavar="NAME/TARGET", help="Remove a relationship.")
-@also_sign_option
 @dry_run_option
-@connection_options
-def migrate(*, also: tuple[Path, ...], dry_run: bool, connection: Connection, **typed: Any) -> None:
+@writing_options
+def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Moves a twin to another version of its MODEL, or gives it its first one.
 
     The changes that make it fit are a part of the same transaction. If anything still does not fit,
     nothing changes, and all of that is listed. Begin with --dry-run.
     """
-    authors = authors_of(connection, also)
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         if any(typed[name] for name in _VALUED):
@@ -382,7 +367,6 @@ def migrate(*, also: tuple[Path, ...], dry_run: bool, connection: Connection, **
             delete=typed["delete"],
             desired=assignments(meant["desired"]),
             unrelate=typed["unrelate"],
-            authors=authors,
             dry_run=dry_run,
         )
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -15,6 +16,7 @@ from tests.unit.client.fake_node import FakeNode
 from tests.unit.ledger.refusals import refused
 from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
+from twinledger.client.sending.sender import Sender
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -49,7 +51,7 @@ def test_a_command_begins_with_the_node_that_it_names(
 def test_the_error_names_the_command_to_type(monkeypatch: pytest.MonkeyPatch) -> None:
     @asynccontextmanager
     async def connect(*_: Any, **__: Any) -> AsyncIterator[SimpleNamespace]:
-        yield SimpleNamespace(uncertified_height=0)
+        yield SimpleNamespace(uncertified_height=0, _sender=Sender(Mock()))
 
     async def work(_: object) -> None:
         raise LedgerError(Code.NOT_AGREED, "2 of 5 must")
@@ -76,3 +78,19 @@ def test_a_devnets_node_is_backed_up_by_the_admin_of_its_own_member(
     devnet = create(tmp_path / "D", 2).path
     run("node", "backup", "--node", "maintenance-1", "--devnet", devnet, tmp_path / "backup")
     assert callers == ["maintenance/admin"]
+
+
+@pytest.mark.parametrize(("uncertified_height", "advice"), [(0, "create"), (9, "--unverified")])
+def test_nobody_is_told_to_create_a_twin_that_may_only_be_uncertified(
+    monkeypatch: pytest.MonkeyPatch, run: Run, profile: Path, uncertified_height: int, advice: str
+) -> None:
+    @asynccontextmanager
+    async def connect(*_: Any, **__: Any) -> AsyncIterator[Mock]:
+        twins = Mock(get=AsyncMock(side_effect=LedgerError(Code.TWIN_NOT_FOUND, "major-1")))
+        yield Mock(uncertified_height=uncertified_height, _sender=Sender(Mock()), twins=twins)
+
+    monkeypatch.setattr(connection, "connect", connect)
+    printed = run("twin", "get", "major-1", "--profile", profile).stderr
+    assert "TWIN_NOT_FOUND: There is no such twin: major-1." in printed
+    assert advice in printed.partition("Next:")[2]
+    assert ("create the twin" in printed) == (not uncertified_height)

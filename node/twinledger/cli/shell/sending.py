@@ -1,0 +1,159 @@
+"""What holds for every transaction that a command sends: its further signers, and Ctrl-C.
+
+Both are properties of the command's client, not arguments of its calls. So they also apply to the
+transactions that the SDK builds by itself, and no command can forget to pass them on.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.client import (
+    Identity,
+    Ledger,
+    Operation,
+    OutcomeUnknown,
+    SignedTransaction,
+    Simulation,
+    TransactionStatus,
+)
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.signing import Draft
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.proofs.wording.phrases import plural
+
+Result = TypeVar("Result")
+
+_WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
+
+
+class Sending:
+    """The transactions of one connection.
+
+    The first Ctrl-C lets those in flight come to their outcome, and nothing more is sent. The
+    second one ends the command at once.
+
+    Attributes:
+        co_signers: The identities that sign after the connection's own.
+        interrupted: Set at the first Ctrl-C.
+        done: How many transactions that were sent singly took effect.
+        unknown: The ids of those that are in flight, or whose outcome no node reported.
+    """
+
+    def __init__(self, co_signers: Sequence[Identity]) -> None:
+        self.co_signers = co_signers
+        self.interrupted = asyncio.Event()
+        self.done = 0
+        self.unknown: set[bytes] = set()
+        self._in_flight = 0
+        self._idle = asyncio.Event()
+
+    @staticmethod
+    def of(ledger: Ledger) -> "Sending":
+        """Returns the one that a command's client is attached to."""
+        return _sender_of(ledger).sending
+
+    def attach(self, ledger: Ledger) -> None:
+        """Makes the client send through this; all its parts share one sender."""
+        sender = _sender_of(ledger)
+        sender.__class__ = _CommandSender
+        sender.sending = self
+
+    async def run(self, work: Awaitable[Result]) -> Result:
+        """Awaits a command's work; `asyncio.run` turns the first Ctrl-C into a cancellation."""
+        task = asyncio.ensure_future(work)
+        try:
+            return await asyncio.shield(task)
+        except asyncio.CancelledError:
+            self.interrupted.set()
+            if self._in_flight:
+                click.echo(_WAITING, err=True)
+                await self._idle.wait()
+            raise
+        finally:
+            await cancel_and_wait(task)
+
+    @contextmanager
+    def in_flight(self) -> Iterator[None]:
+        """Makes the first Ctrl-C wait for the end of the block."""
+        if self.interrupted.is_set():
+            raise asyncio.CancelledError
+        self._in_flight += 1
+        self._idle.clear()
+        try:
+            yield
+        finally:
+            self._in_flight -= 1
+            if not self._in_flight:
+                self._idle.set()
+
+    async def unless_interrupted(self, step: Awaitable[Result]) -> Result | None:
+        """Returns the result of a step that sends nothing, or None at Ctrl-C."""
+        task, ctrl_c = asyncio.ensure_future(step), asyncio.create_task(self.interrupted.wait())
+        try:
+            await asyncio.wait((task, ctrl_c), return_when=asyncio.FIRST_COMPLETED)
+            return None if self.interrupted.is_set() else task.result()
+        finally:
+            await cancel_and_wait(task, ctrl_c)
+
+    def print_interruption(self) -> None:
+        """Says what became of the transactions of a command that Ctrl-C has ended."""
+        if self.done:
+            click.echo(
+                f"Interrupted after {plural(self.done, 'transaction')} took effect.", err=True
+            )
+        for each in self.unknown:
+            status = next_command(Step.ASK_OUTCOME, transaction_id=each.hex())
+            text = "A transaction may yet take effect. Before you repeat anything, look it up"
+            click.echo(f"{text}: {status}", err=True)
+
+
+class _CommandSender(Sender):
+    sending: Sending
+
+    def draft(
+        self,
+        operations: Sequence[Operation],
+        authors: Sequence[Identity] = (),
+        lifetime_seconds: float | None = None,
+    ) -> Draft:
+        if not authors and self._session.identity:
+            authors = (self._session.identity,)
+        return super().draft(operations, (*authors, *self.sending.co_signers), lifetime_seconds)
+
+    async def simulate(
+        self,
+        operations: Sequence[Operation],
+        timeout_seconds: float | None,
+        co_authors: Sequence[str] = (),
+    ) -> Simulation:
+        names = [*co_authors, *(each.name for each in self.sending.co_signers)]
+        return await super().simulate(operations, timeout_seconds, names)
+
+    async def submit(
+        self, transaction: SignedTransaction, *args: Any, **kwargs: Any
+    ) -> TransactionStatus:
+        sending = self.sending
+        with sending.in_flight():
+            is_new = not transaction.deliveries.open
+            if is_new:
+                sending.unknown.add(transaction.id)
+            try:
+                status = await super().submit(transaction, *args, **kwargs)
+            except OutcomeUnknown:
+                raise
+            except Exception:
+                sending.unknown.discard(transaction.id)
+                raise
+            sending.unknown.discard(transaction.id)
+            sending.done += is_new
+            return status
+
+
+def _sender_of(ledger: Ledger) -> _CommandSender:
+    return ledger._sender  # type: ignore[return-value]  # noqa: SLF001 - `attach` makes it so

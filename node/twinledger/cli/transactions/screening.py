@@ -1,0 +1,94 @@
+"""Checks transactions before they are sent: their form, and that they disclose no private value."""
+
+import asyncio
+import io
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from twinledger.cli.transactions.lines import errors_in_line, groups_of
+from twinledger.client import Code, Ledger, LedgerError, Operation
+from twinledger.client.content.private_paths import TWINS_MAX, overlap, path_of
+from twinledger.client.ledger import session_of
+from twinledger.ledger import names
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.operations.registry import read_operation
+from twinledger.v1.operation_pb2 import UpdateTwin
+
+_GROUP: Final = 32
+"""How many twins are looked up at once."""
+
+
+class Screening:
+    """Keeps plain values of private properties from being sent: a refused line is in a block too.
+
+    It asks about each twin once, so it misses a property that becomes private during the run.
+    """
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._private: dict[str, list[str]] = {}
+
+    async def look_up(self, transactions: Iterable[Sequence[Operation]]) -> None:
+        """Learns the private properties of the twins that these update, several twins at a time."""
+        if len(self._private) >= TWINS_MAX:
+            self._private.clear()
+        changed = {update.twin_id for each in transactions for update in _updates(each)}
+        unknown = [twin_id for twin_id in changed if twin_id not in self._private]
+        for start in range(0, len(unknown), _GROUP):
+            lookups = map(self._look_up, unknown[start : start + _GROUP])
+            for result in await asyncio.gather(*lookups, return_exceptions=True):
+                if result is not None:
+                    raise result
+
+    async def _look_up(self, twin_id: str) -> None:
+        try:
+            names.twin_id(twin_id)
+        except LedgerError:
+            self._private[twin_id] = []  # no node accepts the line, and that is its outcome
+        else:
+            self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
+
+    async def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
+        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property."""
+        await self.look_up([transaction])
+        for update in _updates(transaction):
+            for path in map(path_of, update.changes):
+                if any(overlap(path, each) for each in self._private[update.twin_id]):
+                    line = f"line {line_number}" if line_number else "it"
+                    detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
+                    raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+
+    async def check_file(self, file: io.BufferedIOBase) -> None:
+        """Checks every line of a file, and goes back to where it began.
+
+        Raises:
+            LedgerError: A line is invalid, or would disclose a private value. The error names it.
+        """
+        start, limits = file.tell(), session_of(self._ledger).limits
+        try:
+            async for group in groups_of(file, _GROUP):
+                await self.look_up(line.operations for line in group)
+                for line in group:
+                    with errors_in_line(line.number):
+                        _check_form(line.operations, limits)
+                    await self.check(line.operations, line.number)
+        except LedgerError as error:
+            error.detail = f"{error.detail.rstrip('.')}. Nothing was sent".removeprefix(". ")
+            raise
+        file.seek(start)
+
+
+def _check_form(transaction: Sequence[Operation], limits: Limits) -> None:
+    """Raises the error with which nodes would refuse a transaction, whatever the ledger holds."""
+    if len(transaction) > limits.max_operations:
+        detail = f"{len(transaction)} of {limits.max_operations}"
+        raise LedgerError(Code.TOO_MANY_OPERATIONS, detail)
+    if (size := sum(each.ByteSize() for each in transaction)) > limits.max_transaction_bytes:
+        raise LedgerError(Code.TOO_LARGE, f"{size} of {limits.max_transaction_bytes} bytes")
+    for operation in transaction:
+        read_operation(operation, limits)
+
+
+def _updates(transaction: Sequence[Operation]) -> list[UpdateTwin]:
+    return [each.update_twin for each in transaction if each.update_twin.changes]

@@ -1,0 +1,115 @@
+"""Ctrl-C in a command that sends transactions: what it prints is what the ledger has."""
+
+import json
+import re
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.unit.cli.test_tx import UPDATE
+from tests.unit.client.fake_node import FakeNode
+from tests.user import until
+from twinledger.ledger.transaction import transaction_id
+from twinledger.v1.transaction_pb2 import SignedTransaction
+
+PROGRAM = (
+    f"import signal, sys; sys.path[:0] = {sys.path!r};"
+    "signal.signal(signal.SIGINT, signal.default_int_handler);"  # a background job ignores it
+    "from twinledger.cli.__main__ import main; main()"
+)
+Process = subprocess.Popen[str]
+Start = Callable[..., Process]
+
+
+@pytest.fixture
+def start(profile: Path) -> Iterator[Start]:
+    with ExitStack() as stack:
+
+        def started(*words: object) -> Process:
+            command = [sys.executable, "-c", PROGRAM, *words, "--profile", profile, "--unverified"]
+            pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+            process: Process = subprocess.Popen(map(str, command), text=True, **pipes)  # type: ignore[call-overload]
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+
+        yield started
+
+
+def interrupt(process: Process, node: FakeNode) -> None:
+    """Presses Ctrl-C while a transaction is in flight, and returns once the command waits."""
+    until(lambda: node.received, "a transaction")
+    process.send_signal(signal.SIGINT)
+    assert process.stderr is not None
+    assert "Waiting for the outcome" in process.stderr.readline()
+
+
+@pytest.fixture
+def lines(tmp_path: Path) -> Path:
+    (tmp_path / "many.jsonl").write_text(UPDATE % 1 * 3_000)
+    return tmp_path / "many.jsonl"
+
+
+@pytest.mark.parametrize("options", [(), ("--in-order",)])
+def test_tx_submit_waits_for_the_lines_in_flight_and_counts_them(
+    start: Start, node: FakeNode, lines: Path, options: tuple[str, ...]
+) -> None:
+    with node.ledger.changed:  # nothing is committed meanwhile
+        process = start("tx", "submit", lines, *options)
+        interrupt(process, node)
+    output, errors = process.communicate()
+    height = node.ledger.height
+    assert 0 < height <= (1 if options else 1_024)
+    assert (process.returncode, output) == (1, f"{height} done, 0 failed.\n")
+    assert f"No line after line {height} was sent." in errors
+
+
+def test_at_a_second_ctrl_c_every_line_in_flight_is_reported_as_not_known(
+    start: Start, node: FakeNode, lines: Path
+) -> None:
+    with node.ledger.changed:
+        process = start("tx", "submit", lines, "--json")
+        interrupt(process, node)
+        process.send_signal(signal.SIGINT)
+        output, errors = process.communicate()
+    printed = [json.loads(each) for each in output.splitlines()]
+    assert {each["error"]["code"] for each in printed} == {"OUTCOME_UNKNOWN"}
+    sent = {transaction_id(SignedTransaction.FromString(raw).body).hex() for raw in node.received}
+    assert sent <= {each["transaction_id"] for each in printed}
+    assert f"No line after line {len(printed)} was sent." in errors
+
+
+def test_a_line_of_standard_input_is_done_before_the_next_comes_and_ctrl_c_needs_none(
+    start: Start,
+) -> None:
+    process = start("tx", "submit", "-", "--json")
+    assert process.stdin is not None
+    assert process.stdout is not None
+    print(UPDATE % 1, file=process.stdin, flush=True)
+    assert json.loads(process.stdout.readline())["stage"] == "COMMITTED"
+    process.send_signal(signal.SIGINT)
+    assert process.wait() == 1
+
+
+@pytest.mark.parametrize("twice", [False, True])
+def test_an_import_of_samples_says_what_became_of_the_transaction_in_flight(
+    start: Start, node: FakeNode, tmp_path: Path, twice: bool
+) -> None:
+    (tmp_path / "a.csv").write_text("".join(f"2020-01-01 00:00:0{n},1\n" for n in range(9)))
+    with node.ledger.changed:
+        csv = ("--csv", tmp_path / "a.csv", "--one-by-one", "--force")
+        process = start("twin", "record", "pump-7", "flow", *csv)
+        interrupt(process, node)
+        if twice:
+            process.send_signal(signal.SIGINT)
+            process.wait()
+    errors = process.communicate()[1]
+    assert (process.returncode, len(set(node.received))) == (1, 1)
+    sent = transaction_id(SignedTransaction.FromString(node.received[0]).body).hex()
+    assert re.findall(r"tx status (\w+)", errors) == [sent] * twice
+    assert ("after 1 transaction took effect" in errors) == (not twice)
