@@ -2,6 +2,7 @@
 
 import click
 
+from twinledger.cli import former_names
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 _HERE = "twinledger.cli"
@@ -160,3 +161,6 @@ def root() -> None:
     Each thing has an entry (its twin), each company (a member) runs a server (a node) with a copy,
     and every change is signed, so that anyone can later prove who wrote what and when.
     """
+
+
+former_names.add_to(root)

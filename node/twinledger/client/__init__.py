@@ -17,6 +17,7 @@ Read in this order:
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.
 * ``content/``: private properties and files, which go to and come from their holders only.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
+* ``former_names``: what programs used before 1.0.0.
 
 The public names are listed once, in ``__init__.pyi``. Each is imported on first use, because a node
 and most commands need few of them and every import costs start-up time.
@@ -26,6 +27,8 @@ import ast
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
+
+former_names = import_module(".former_names", __name__)
 
 _MODULE_OF: Final = {
     alias.name: statement.module
@@ -39,10 +42,13 @@ __all__ = sorted(_MODULE_OF)  # noqa: PLE0605 - type checkers read the stub inst
 
 def __getattr__(name: str) -> Any:
     """Imports a public name on first use."""
-    module = _MODULE_OF.get(name)
+    present = former_names.RENAMED.get(name, name)
+    module = _MODULE_OF.get(present)
     if module is None:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     if module == __name__:
-        return import_module(f".{name}", __name__)
-    globals()[name] = getattr(import_module(module), name)
+        globals()[name] = import_module(f".{name}", __name__)
+    else:
+        globals()[name] = getattr(import_module(module), present)
+    former_names.attach()
     return globals()[name]

@@ -33,6 +33,8 @@ class ExampledCommand(click.Command):
 
     def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Ends the help with the example."""
+        if not self.example:
+            return
         with formatter.section("Example"):
             for line in self.example.strip("\n").splitlines():
                 formatter.write(f"  {line}".rstrip() + "\n")
@@ -48,9 +50,13 @@ class ExampledGroup(ExampledCommand, click.Group):
 
     command_class = ExampledCommand
 
-    def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
+    def list_commands(self, _ctx: click.Context) -> list[str]:
+        """Returns the names of the commands that are not hidden."""
+        return sorted(name for name, command in self.commands.items() if not command.hidden)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists each command with its whole first line, which click would cut off."""
-        commands = sorted(self.commands.items())
+        commands = [(name, self.commands[name]) for name in self.list_commands(ctx)]
         with formatter.section("Commands"):
             formatter.write_dl(
                 [(name, (command.help or "").partition("\n")[0]) for name, command in commands]
@@ -61,7 +67,8 @@ class ExampledGroup(ExampledCommand, click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Finds the command; for an unknown name it suggests similar ones, or else lists all."""
         name, names = args[0], self.list_commands(ctx)
-        if name not in names and not name.startswith("-") and not ctx.resilient_parsing:
+        is_unknown = name not in names and self.get_command(ctx, name) is None
+        if is_unknown and not name.startswith("-") and not ctx.resilient_parsing:
             if similar := get_close_matches(name, names, cutoff=_SIMILARITY_MIN):
                 ctx.fail(f"No such command {name!r}. Did you mean {' or '.join(similar)}?")
             ctx.fail(f"No such command {name!r}. The commands are {', '.join(names)}.")

@@ -3,6 +3,7 @@
 import errno
 import shlex
 import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
 from itertools import groupby
@@ -47,12 +48,19 @@ class LazyCommand:
 
 
 class LazyGroup(ExampledGroup):
-    """A group of lazy commands; the outermost group also reports errors."""
+    """A group of lazy commands; the outermost group also reports errors.
+
+    Attributes:
+        when_loaded: For some commands, a function that adds to the command once it is imported.
+        hidden_commands: The functions that make the commands that no help lists.
+    """
 
     def __init__(self, *args: Any, lazy_commands: dict[str, LazyCommand], **kwargs: Any) -> None:
         """The help lists the commands in the order of `lazy_commands`."""
         super().__init__(*args, **kwargs)
         self._lazy_commands = lazy_commands
+        self.when_loaded: dict[str, Callable[[Any], None]] = {}
+        self.hidden_commands: dict[str, Callable[[], click.Command]] = {}
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Returns the names in the order of the table."""
@@ -66,13 +74,15 @@ class LazyGroup(ExampledGroup):
         """
         entry = self._lazy_commands.get(cmd_name)
         if entry is None:
-            return None
+            return self.hidden_commands[cmd_name]() if cmd_name in self.hidden_commands else None
         try:
             command = getattr(import_module(entry.module), entry.attribute)
         except ModuleNotFoundError as error:
             raise _missing_extra(entry.extra, error) from error
         if not isinstance(command, click.Command):
             raise LedgerError(Code.INTERNAL, f"{entry.module}.{entry.attribute} is no command")
+        if extend := self.when_loaded.pop(cmd_name, None):
+            extend(command)
         return command
 
     def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:

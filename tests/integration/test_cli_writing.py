@@ -1,0 +1,165 @@
+"""Further signers, votes, dry runs of files and former names, against a real devnet."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.integration.commands import invoke
+from tests.unit.cli.conftest import Run, code_of, json_of
+from twinledger import client
+from twinledger.client import Identity, Profile, connect_sync
+from twinledger.devnet.control import Devnet
+from twinledger.devnet.layout import Layout
+
+BOTH = ["utility/admin", "maintenance/admin"]
+
+
+@pytest.fixture(scope="module")
+def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    folder = tmp_path_factory.mktemp("writing") / "D"
+    up = invoke("devnet", "up", "--nodes", "3", "--dir", folder, "--detach", "--no-mirror")
+    assert up.exit_code == 0, up.output
+    yield folder
+    Devnet(Layout.load(folder)).down()
+
+
+@pytest.fixture
+def run(devnet: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run:
+    monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
+    monkeypatch.chdir(tmp_path)
+    return invoke
+
+
+@pytest.fixture
+def also(devnet: Path) -> tuple[object, ...]:
+    return "--also-sign", devnet / "keys" / "maintenance.admin.key"
+
+
+def write_lines(name: str, *operations: dict[str, Any]) -> str:
+    Path(name).write_text("".join(f"{json.dumps(each)}\n" for each in operations))
+    return name
+
+
+def test_each_way_of_writing_satisfies_a_sign_off_with_a_second_key(
+    run: Run, also: tuple[object, ...]
+) -> None:
+    json_of(run, "twin", "create", "pump-7")
+    json_of(run, "access", "grant", "pump-7", "member:maintenance", "write")
+    parties = ("member:utility", "member:maintenance")
+    json_of(run, "access", "sign-off", "pump-7", 2, *parties, "--for", "write")
+    Path("a.csv").write_text("2020-01-01 00:00:00,1\n2020-01-01 00:00:01,2\n")
+    one = write_lines("one.jsonl", {"operation": "update", "twin": "pump-7", "set": {"flow": 1}})
+    for words in (
+        "twin set pump-7 --desired limit=9",
+        "twin set pump-7 price=9 --for member:maintenance",
+        "twin record pump-7 level 1",
+        "twin record pump-7 level --csv a.csv",
+        f"tx submit {one}",
+    ):
+        assert "SIGN_OFF_MISSING" in run(*words.split()).stderr, words
+        json_of(run, *words.split(), *also, "--dry-run")
+        json_of(run, *words.split(), *also)
+    json_of(run, "tx", "submit", one, "--receipt", "one.proof", *also)
+    updates = json_of(run, "twin", "history", "pump-7")["updates"][3:]
+    assert [each["origin"]["authors"] for each in updates] == [BOTH] * 6
+
+
+def test_transactions_that_the_sdk_builds_are_signed_by_the_second_key_too(
+    run: Run, also: tuple[object, ...]
+) -> None:
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Box;1", "@type": "Interface"}
+    Path("box.json").write_text(json.dumps(model))
+    receipts = [
+        *json_of(run, "model", "add", "box.json", *also)["receipts"],
+        json_of(run, "twin", "create", "box-1", *also),
+        json_of(run, "identity", "add", "utility/meter", "--role", "device", *also),
+        json_of(run, "identity", "rotate", "utility/meter", "--out", "new.key", *also),
+        json_of(run, "identity", "revoke", "utility/meter", *also),
+    ]
+    for each in receipts:
+        block = json_of(run, "block", "get", each["height"])
+        assert block["transactions"][each["index"]]["authors"] == BOTH
+
+
+def test_a_vote_without_a_choice_shows_the_plan_and_casts_nothing(
+    run: Run, also: tuple[object, ...]
+) -> None:
+    change = ("rules", "max_operations=99")
+    planned = json_of(run, "consortium", "plan", *change)
+    assert "casts no further vote" in run("consortium", "propose", *change, *also).stderr
+    vote = ("consortium", "vote", 1, "--as", "maintenance/admin")
+    text = run(*vote).stdout
+    assert f"--plan {planned['plan']}" in text
+    assert "max_operations" in text.partition("BEFORE")[2]
+    answer = json_of(run, *vote)
+    assert (answer["effects"]["after"], answer["voted"]) == (planned["after"], False)
+    assert code_of(run, *vote, "--approve", "--plan", "00" * 32) == "PLAN_CHANGED"
+    assert json_of(run, *vote)["proposal"]["votes"] == {"utility": True}
+    json_of(run, *vote, "--approve", "--plan", planned["plan"])
+    assert "none can be any more" in run(*vote).stdout
+
+
+def test_a_dry_run_takes_many_lines_and_sees_the_twins_that_earlier_ones_create(run: Run) -> None:
+    file = write_lines(
+        "many.jsonl",
+        {"operation": "create", "twin": "dry-1"},
+        {"operation": "create", "twin": "dry-2"},
+        {"operation": "relate", "source": "dry-1", "name": "feeds", "target": "dry-2"},
+        {"operation": "update", "twin": "dry-3", "set": {"flow": 1}},
+        {"operation": "create", "twin": "dry-1"},
+    )
+    done = run("tx", "submit", file, "--dry-run", "--json")
+    printed = [json.loads(each) for each in done.stdout.splitlines()]
+    codes = [each["error"] and each["error"]["code"] for each in printed]
+    assert (done.exit_code, codes) == (1, [None, None, None, "TWIN_NOT_FOUND", "TWIN_EXISTS"])
+    assert [each["kind"] for each in printed[2]["simulation"]["receipt"]["events"]] == ["RELATED"]
+    assert "counted from 0" not in printed[4]["error"]["message"]
+    assert "3 would be done, 2 would fail." in run("tx", "submit", file, "--dry-run").stdout
+    assert code_of(run, "twin", "get", "dry-1") == "TWIN_NOT_FOUND"
+
+
+def test_a_file_that_would_disclose_a_private_value_sends_nothing(run: Run) -> None:
+    json_of(run, "twin", "create", "patient-1", "pulse=70", "--for", "member:utility")
+    file = write_lines(
+        "leak.jsonl",
+        {"operation": "create", "twin": "patient-2"},
+        {"operation": "update", "twin": "patient-1", "set": {"pulse": 71}},
+    )
+    assert code_of(run, "tx", "submit", file) == "PROPERTY_IS_PRIVATE"
+    assert code_of(run, "twin", "get", "patient-2") == "TWIN_NOT_FOUND"
+
+
+def test_former_commands_that_ask_a_node_do_what_they_did(run: Run) -> None:
+    json_of(run, "consortium", "profile", "fresh.toml")
+    assert len(Profile.load("fresh.toml").nodes) == 3
+    metrics = run("node", "status", "--node", "utility-1", "--metrics").stdout
+    assert "# TYPE twinledger_height gauge\n" in metrics
+    assert 'twinledger_evidence_count{node="utility-1"} 0\n' in metrics
+    former = json_of(run, "node", "tiles-token", "utility-1", "--certificate", "node.pem")
+    assert former["vkey"] == json_of(run, "mirror", "tiles-token", "utility-1")["vkey"]
+    assert Path("node.pem").read_text().startswith("-----BEGIN CERTIFICATE-----")
+
+
+def test_a_program_with_the_former_names_of_the_sdk_runs(devnet: Path) -> None:
+    former: Any = client
+    profile, admin = Layout.load(devnet).profile, Identity.load(devnet / "keys/utility.admin.key")
+    with connect_sync(profile=profile, identity=admin) as connected:
+        ledger: Any = connected
+        changes = former.operations.changes_of({"flow": 1}, desired={"flow": 2})
+        receipt = ledger.submit(former.operations.create_twin("former-1", changes))
+        assert isinstance(receipt.events[0], former.ReceiptEvent)
+        twin = ledger.twins.get("former-1")
+        assert (twin.reported, twin.desired) == ({"flow": 1}, {"flow": 2})
+        assert twin.properties[0].origin.cursor == receipt.cursor
+        assert ledger.block(receipt.height).end == receipt.cursor
+        assert ledger.governed().consortium.members == ledger.consortium().members
+        addresses = {each.client_address for each in profile.nodes}
+        assert set(ledger.consortium().client_addresses) == addresses
+        assert set(ledger.governed().consortium.trusted_nodes) == set(profile.nodes)
+        assert ledger.prove(former.proofs.head()).trusted_head.standing.size > receipt.height
+        with pytest.raises(client.LedgerError) as raised:
+            ledger.submit(former.operations.delete_rule("former-1", "member:sensors"))
+        assert raised.value.code is former.Code.RULE_NOT_FOUND
