@@ -19,6 +19,7 @@ from twinledger.client import PropertyValue, SignedTransaction
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
 from twinledger.files.durable import sync_directory
+from twinledger.files.migration import Format
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -30,8 +31,11 @@ REJECTED_BYTES_MAX: Final = 64 * 2**20
 """The most that is kept of rejected readings. The oldest are discarded, and counted; first those
 without a twin, since a publisher can invent any number of them."""
 _DETAIL_LENGTH_MAX: Final = 300
-_APPLICATION_ID: Final = int.from_bytes(b"TLO1")
-"""Marks the file as an outbox of this format."""
+FORMAT: Final = Format[sqlite3.Connection](oldest=1)
+"""Add a migration with every change of the tables. It must not commit, as `executescript` does."""
+_APPLICATION_ID: Final = int.from_bytes(b"TLO0")
+"""A file's application id is this plus its version: release 1.0.0 looks at nothing else."""
+_VERSION_MAX: Final = 0xFF - ord("0")
 
 _ROW: Final = "kind, twin, name, time_us, value, id, unit"
 _COLUMNS: Final = (
@@ -57,7 +61,6 @@ CREATE INDEX rejected_worth ON rejected ({_HAS_TWIN});
 CREATE TABLE pending (id BLOB, raw BLOB, expires_at_us INTEGER, height INTEGER, row_ids TEXT);
 CREATE TABLE seen (id INTEGER PRIMARY KEY, digest BLOB UNIQUE);
 CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
-PRAGMA application_id = {_APPLICATION_ID};
 """
 _AMONG: Final = "IN (SELECT value FROM json_each(?))"
 _RETRY_REJECTED: Final = 1
@@ -141,9 +144,18 @@ def _connect(path: Path) -> sqlite3.Connection:
     return sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, isolation_level=None)
 
 
-def _require_outbox(database: sqlite3.Connection, path: Path) -> None:
-    if database.execute("PRAGMA application_id").fetchone() != (_APPLICATION_ID,):
+def _read_version(database: sqlite3.Connection, path: Path) -> int:
+    version: int = database.execute("PRAGMA application_id").fetchone()[0] - _APPLICATION_ID
+    if not FORMAT.oldest <= version <= _VERSION_MAX:
         raise LedgerError(Code.OUTBOX_INVALID, f"{path} holds something else")
+    if not FORMAT.knows(version):
+        detail = f"{path} is an outbox of version {version}, not {FORMAT.version}"
+        raise LedgerError(Code.FORMAT_UNKNOWN, detail)
+    return version
+
+
+def _write_version(database: sqlite3.Connection, version: int) -> None:
+    database.execute(f"PRAGMA application_id = {_APPLICATION_ID + version}")
 
 
 def _status(database: sqlite3.Connection) -> Status:
@@ -172,10 +184,11 @@ class Store:
     def __init__(
         self, path: Path, chain_id: bytes, identity: str, max_bytes: int, inherit_from: str = ""
     ) -> None:
-        """Opens or creates the file, and locks it against other outboxes.
+        """Opens, creates or migrates the file, and locks it against other outboxes.
 
         Raises:
-            LedgerError: OUTBOX_IN_USE, OUTBOX_FOREIGN, OUTBOX_INVALID or OUTBOX_UNWRITABLE.
+            LedgerError: OUTBOX_IN_USE, OUTBOX_FOREIGN, OUTBOX_INVALID or OUTBOX_UNWRITABLE;
+                FORMAT_UNKNOWN if a later release wrote it.
         """
         self._path = path
         with _typed_errors(path), ExitStack() as stack:
@@ -205,13 +218,22 @@ class Store:
             execute("PRAGMA journal_mode = WAL")
             self._database.executescript(_SCHEMA)
             execute("INSERT INTO state (chain_id, identity) VALUES (?, ?)", (chain_id, identity))
+            _write_version(self._database, FORMAT.version)
             execute("COMMIT")
-        _require_outbox(self._database, self._path)
+        version = _read_version(self._database, self._path)
         execute("PRAGMA cache_size = -32000")  # in KiB: the index of `seen` is read at random
         its_chain_id, its_identity = execute("SELECT chain_id, identity FROM state").fetchone()
         if its_chain_id != chain_id or its_identity not in (identity, inherit_from):
             owner = f"{printable(its_identity)} on chain {its_chain_id.hex()}"
             raise LedgerError(Code.OUTBOX_FOREIGN, f"{self._path} is that of {owner}")
+        FORMAT.migrate(f"the outbox {self._path}", version, self._migration)
+
+    @contextmanager
+    def _migration(self, version: int) -> Iterator[sqlite3.Connection]:
+        self._database.execute("BEGIN IMMEDIATE")
+        with self._database:
+            yield self._database
+            _write_version(self._database, version)
 
     @contextmanager
     def _step(self) -> Iterator[Any]:
@@ -381,7 +403,9 @@ def _visiting(path: Path) -> Iterator[sqlite3.Connection]:
         if not path.is_file():
             raise LedgerError(Code.OUTBOX_INVALID, f"there is no file {path}")
         with closing(_connect(path)) as database:
-            _require_outbox(database, path)
+            if not FORMAT.is_readable(_read_version(database, path)):
+                detail = f"{path} is of an earlier release; its connector migrates it at its start"
+                raise LedgerError(Code.FORMAT_UNKNOWN, detail)
             yield database
 
 

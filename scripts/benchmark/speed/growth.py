@@ -34,7 +34,7 @@ from twinledger.devnet.layout import Layout
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import SALT_SIZE, Signer, sign
-from twinledger.storage.folder.record import FORMAT
+from twinledger.storage.folder.migrations import FORMAT
 
 IN_FLIGHT: Final = 256
 _TWINS_IN_TRANSACTION: Final = 500
@@ -91,7 +91,7 @@ def _format_name() -> str:
         for store in ("log", "chain"):
             with closing(plyvel.DB(f"{folder}/data/{store}")) as database:
                 digest.update(repr(list(database)).encode())
-    return f"format-{FORMAT}-{digest.hexdigest()[:8]}"
+    return f"format-{FORMAT.version}-{digest.hexdigest()[:8]}"
 
 
 def _data(layout: Layout, position: int = 0) -> Path:

@@ -22,7 +22,8 @@ from twinledger.storage.disk.room import DiskRoom
 from twinledger.storage.folder import data_folder as data_folder_module
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
-from twinledger.storage.folder.record import FORMAT, FolderRecord, encode_folder
+from twinledger.storage.folder.migrations import FORMAT
+from twinledger.storage.folder.record import FolderRecord, encode_folder
 
 GENESIS = two_members().raw
 RESERVE = 1 << 20
@@ -171,10 +172,10 @@ def test_another_genesis_is_found(path: Path) -> None:
     assert "genesis.json" in error.message
 
 
-@pytest.mark.parametrize("version", [FORMAT - 1, FORMAT + 1])
+@pytest.mark.parametrize("version", [FORMAT.oldest - 1, FORMAT.version + 1])
 def test_an_older_or_newer_format_is_named(path: Path, version: int) -> None:
-    record = FolderRecord(NodeId("x"), bytes(32))
-    (path / "folder").write_bytes(encode_folder(record, version=version))
+    record = FolderRecord(NodeId("x"), bytes(32), version)
+    (path / "folder").write_bytes(encode_folder(record))
     error = refused(path)
     assert error.code is Code.FORMAT_UNKNOWN
     assert f"says 'format {version}'" in error.message

@@ -37,7 +37,9 @@ from twinledger.storage.chain.records import (
 from twinledger.storage.chain.store import KEPT_HEIGHTS
 from twinledger.storage.disk.database import Database, View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy
-from twinledger.storage.folder.copy import copy_folder, held, work_folder
+from twinledger.storage.folder.copy import held, work_folder
+from twinledger.storage.folder.data_folder import migrate_folder
+from twinledger.storage.folder.draft import copy_folder
 from twinledger.storage.folder.record import FolderRecord, decode_boot, decode_folder
 from twinledger.storage.heads.records import MOVE_HEADS
 from twinledger.storage.log.check import BEYOND_EVERY_INDEX, check_mark, checked_entries
@@ -102,6 +104,8 @@ class _Audit:
         self._node_id = record.node_id if record else ""
         self._file_content("boot", decode_boot)
         genesis = self._genesis(record)
+        if record is not None:
+            self._migrate()
         self._snapshots()
         replay = None
         if genesis is not None:
@@ -145,6 +149,13 @@ class _Audit:
             self._report(0, "genesis.json", "the file", "is not the one whose hash is the chain id")
             return None
         return genesis
+
+    def _migrate(self) -> None:
+        """Brings the copy to the format that the other checks read."""
+        try:
+            migrate_folder(self.folder)
+        except LedgerError as error:
+            self._report_damage(None, "folder", "its migration", error)
 
     def _snapshots(self) -> None:
         for name, error in SnapshotFolder(self.folder / "snapshots").check():

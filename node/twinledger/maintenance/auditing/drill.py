@@ -8,8 +8,9 @@ from pathlib import Path
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.damage import Damage, damages
-from twinledger.storage.folder.copy import copy_folder, held, work_folder
+from twinledger.storage.folder.copy import held, work_folder
 from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.folder.draft import copy_folder
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,9 +1,9 @@
 """The mirror's tables, and everything that writes or checks them.
 
-Read in this order: `schema` and `views` (the tables), `values` (a value in their columns),
-`connecting` with `failures` (SQLite or PostgreSQL), `position` and `state` (for readers). Then
-`blocks` (the input) and `writing`, which derives rows with `state_rows`, `history_rows` and
-`changes`, completes them with `stored_changes`, and stores them with `state_tables` and `bulk`.
-Last `checking` with `findings`; it shares `roots` with the writer.
+Read in this order: `schema` and `views` (the tables) with their `migrations`, `values` (a value in
+their columns), `connecting` with `failures` (SQLite or PostgreSQL), `position` and `state` (for
+readers). Then `blocks` (the input) and `writing`, which derives rows with `state_rows`,
+`history_rows` and `changes`, completes them with `stored_changes`, and stores them with
+`state_tables` and `bulk`. Last `checking` with `findings`; it shares `roots` with the writer.
 `subtrees` keeps the hashes that tiles need.
 """

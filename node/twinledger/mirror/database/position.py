@@ -1,13 +1,25 @@
 """Reads a database's chain id, the version of its tables, and its newest block."""
 
 from dataclasses import dataclass
+from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, inspect, select
+from sqlalchemy import Connection, func, inspect, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.migrations import FORMAT
+
+_LABEL_COLUMNS: Final = frozenset({"chain_id", "schema_version"})
+"""The columns that the table `mirror` has in every version."""
+
+
+class Label(NamedTuple):
+    """The chain that a database mirrors, in hex, and the version of its tables."""
+
+    chain_id: str
+    version: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,29 +69,57 @@ def _decode_header(raw: bytes) -> BlockHeader:
 
 
 def identify(connection: Connection, database_name: str) -> str | None:
-    """Returns the chain id of a mirror's database in hex, or None if it has no tables.
+    """Returns the chain id of a database that can be read, in hex; None if it has no tables.
 
     Raises:
         LedgerError: DATABASE_FOREIGN, DATABASE_NEWER, DATABASE_OLDER or DATABASE_DAMAGED.
     """
-    inspector = inspect(connection)
-    tables = inspector.get_table_names()
-    if not tables:
+    label = read_label(connection, database_name)
+    if label is None:
         return None
+    if not FORMAT.is_readable(label.version):
+        detail = f"{database_name} is not migrated yet from version {label.version}"
+        raise LedgerError(Code.DATABASE_OLDER, detail)
+    if missing := set(schema.metadata.tables).difference(inspect(connection).get_table_names()):
+        raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} lacks the table {min(missing)}")
+    return label.chain_id
+
+
+def read_label(connection: Connection, database_name: str) -> Label | None:
+    """Returns the label of a mirror's database of a known version; None if it has no tables.
+
+    Raises:
+        LedgerError: DATABASE_FOREIGN, DATABASE_NEWER, DATABASE_OLDER or DATABASE_DAMAGED.
+    """
     mirror = schema.mirror
-    columns = inspector.get_columns(mirror.name) if mirror.name in tables else []
-    # Every version has these two columns.
-    if not {"chain_id", "schema_version"} <= {column["name"] for column in columns}:
-        detail = f"{database_name} has the table {excerpt(min(tables))}"
-        raise LedgerError(Code.DATABASE_FOREIGN, detail)
+    if not _has_label(connection):
+        # Of PostgreSQL's search path, only the schema in which tables are created must be empty.
+        inspector = inspect(connection)
+        if tables := inspector.get_table_names(inspector.default_schema_name):
+            detail = f"{database_name} has the table {excerpt(min(tables))}"
+            raise LedgerError(Code.DATABASE_FOREIGN, detail)
+        return None
     rows = connection.execute(select(mirror.c.chain_id, mirror.c.schema_version).limit(2)).all()
     if len(rows) != 1 or type(rows[0].schema_version) is not int:
         raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} does not say which it is")
     chain_id, version = rows[0]
-    if version != schema.VERSION:
-        code = Code.DATABASE_NEWER if version > schema.VERSION else Code.DATABASE_OLDER
-        detail = f"{database_name} has tables of version {version}, not {schema.VERSION}"
+    if not FORMAT.knows(version):
+        code = Code.DATABASE_NEWER if version > FORMAT.version else Code.DATABASE_OLDER
+        detail = f"{database_name} has tables of version {version}, not {FORMAT.version}"
         raise LedgerError(code, detail)
-    if missing := set(schema.metadata.tables).difference(tables):
-        raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} lacks the table {min(missing)}")
-    return str(chain_id)
+    return Label(str(chain_id), version)
+
+
+def _has_label(connection: Connection) -> bool:
+    """Returns whether the name `mirror` leads to a mirror's table that is this role's to use.
+
+    It may be further down the search path: new tables in front of it would hide an archive.
+    """
+    inspector, name = inspect(connection), schema.mirror.name
+    if name not in inspector.get_table_names():
+        return False
+    if not {column["name"] for column in inspector.get_columns(name)} >= _LABEL_COLUMNS:
+        return False
+    return name in inspector.get_table_names(inspector.default_schema_name) or bool(
+        connection.scalar(select(func.has_table_privilege(name, "SELECT")))
+    )

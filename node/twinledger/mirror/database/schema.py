@@ -8,6 +8,7 @@ There are three groups:
 
 Times are microseconds since 1970, because the ledger's times exceed every database's calendar.
 Hashes and ids are lowercase hex. Code that derives a row gives a tuple in the order of the columns.
+Every change here needs an entry in `migrations`.
 """
 
 from typing import Any, Final, TypeAlias
@@ -26,9 +27,6 @@ from sqlalchemy import (
     text,
     true,
 )
-
-VERSION: Final = 5
-"""Raise it with every change of the tables."""
 
 TEXT_PREFIX: Final = 64
 """The characters of a text that are indexed, and by which texts are sorted."""

@@ -20,8 +20,10 @@ VIEWS: Final = {
     "v_series": """twin_id, model, owner, name, count, TIME(earliest_us) AS earliest,
         TIME(latest_us) AS latest, type, number, text, json, authors
         FROM series JOIN twins USING (twin_id)""",
+    # PostgreSQL refuses a quotient that underflows; 5e-324 is the least double.
     "v_totals": """twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
-        max, sum, sum / nullif(numbers, 0) AS mean FROM totals""",
+        max, sum, CASE WHEN abs(sum) < numbers * CAST('5e-324' AS DOUBLE PRECISION) THEN 0.0
+        ELSE sum / nullif(numbers, 0) END AS mean FROM totals""",
     "v_samples": """twin_id, series, TIME(time_us) AS time, time_us, number, text, json,
         (SELECT authors FROM updates u WHERE u.twin_id = s.twin_id AND u.version = s.version)
         AS authors, version, height FROM samples s""",
@@ -46,14 +48,11 @@ VIEWS: Final = {
 """Each view's query after SELECT. TIME(x) stands for the timestamp of microseconds."""
 
 
-def view_definitions(*, sqlite: bool) -> list[str]:
-    """Returns the statements that create the views."""
+def view_definition(name: str, query: str, *, sqlite: bool) -> str:
+    """Returns the statement that creates a view, without its first word."""
     time = re.compile(r"TIME\((\w+|coalesce\(.*?\))\)")
-    return [
-        f"CREATE VIEW {name} AS SELECT "
-        + time.sub(lambda match: _timestamp(match[1], sqlite=sqlite), query)
-        for name, query in VIEWS.items()
-    ]
+    columns = time.sub(lambda match: _timestamp(match[1], sqlite=sqlite), query)
+    return f"VIEW {name} AS SELECT {columns}"
 
 
 def _timestamp(us: str, *, sqlite: bool) -> str:

@@ -8,6 +8,7 @@ from its first to its last.
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
@@ -21,11 +22,12 @@ from twinledger.mirror.database.changes import ChangeRows, Writes
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.history_rows import HistoryRows
-from twinledger.mirror.database.position import Position, identify, read_position
+from twinledger.mirror.database.migrations import FORMAT
+from twinledger.mirror.database.position import Position, identify, read_label, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
-from twinledger.mirror.database.views import view_definitions
+from twinledger.mirror.database.views import VIEWS, view_definition
 
 CHUNK_BYTES: Final = 4 << 20
 """How much of a state is copied in one SQL transaction."""
@@ -56,7 +58,7 @@ class Writer:
     """
 
     def __init__(self, database: Database, chain_id: bytes) -> None:
-        """Takes the database's lock, and creates the tables if it is empty."""
+        """Takes the database's lock, and creates the tables if it is empty, or migrates them."""
         self._database = database
         self._chain_id = chain_id
         self._resources = ExitStack()
@@ -187,25 +189,42 @@ class Writer:
         self.close()
         connection = self._resources.enter_context(self._database.writing())
         self._inode = self._stat("").st_ino
-        chain_id = identify(connection, self._database.name)
-        if chain_id not in (None, self._chain_id.hex()):
-            detail = f"{self._database.name} has the chain id {excerpt(str(chain_id))}"
+        name = self._database.name
+        label = read_label(connection, name)
+        if label is not None and label.chain_id != self._chain_id.hex():
+            detail = f"{name} has the chain id {excerpt(label.chain_id)}"
             raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, detail)
+        if label is not None and FORMAT.is_readable(label.version):
+            identify(connection, name)  # a damaged database stays as it is
         if self._database.path is not None:
             for setting in _SQLITE_SETTINGS:
                 connection.exec_driver_sql(f"PRAGMA {setting}").close()
         connection.commit()
-        if chain_id is None:
+        if label is None:
             with self._begin(connection):
                 self._create_tables(connection)
+        else:
+            FORMAT.migrate(f"the database {name}", label.version, partial(self._step, connection))
         self._connection = connection
         return connection
 
+    @contextmanager
+    def _step(self, connection: Connection, version: int) -> Iterator[Connection]:
+        """Yields the transaction of one migration."""
+        with self._begin(connection):
+            if self._database.path is None:
+                # While it waits for a user's long query, all later queries wait behind it.
+                connection.exec_driver_sql("SET LOCAL lock_timeout = '5s'")
+                connection.exec_driver_sql("SET LOCAL enable_seqscan = on")
+            yield connection
+            _set(connection, schema_version=version)
+
     def _create_tables(self, connection: Connection) -> None:
         schema.metadata.create_all(connection, checkfirst=False)
-        for definition in view_definitions(sqlite=self._database.path is not None):
-            connection.exec_driver_sql(definition)
-        identity = {"chain_id": self._chain_id.hex(), "schema_version": schema.VERSION}
+        for name, query in VIEWS.items():
+            definition = view_definition(name, query, sqlite=self._database.path is not None)
+            connection.exec_driver_sql(f"CREATE {definition}")
+        identity = {"chain_id": self._chain_id.hex(), "schema_version": FORMAT.version}
         connection.execute(insert(schema.mirror).values(**identity, **_EMPTY))
 
     def _stat(self, suffix: str) -> os.stat_result:

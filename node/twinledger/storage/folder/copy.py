@@ -1,8 +1,6 @@
 """A working copy of a stopped node's folder, which can be opened without changing the original.
 
-LevelDB cannot be opened read-only: it replays its log into new files and writes a new manifest. But
-its tables never change, nor do the chunks of a snapshot, so these are hard-linked and take no
-space. Everything else is copied.
+LevelDB cannot be opened read-only: it replays its log into new files and writes a new manifest.
 """
 
 import fcntl
@@ -12,16 +10,12 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
 
 from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.durable_file import share_file
-from twinledger.storage.disk.failure import as_storage_failure, os_failure
+from twinledger.storage.disk.failure import os_failure
 from twinledger.storage.folder.data_folder import DataFolder, Stores
-from twinledger.storage.snapshots.files import is_chunk
-
-_LEFT_OUT: Final = frozenset({"lock", "LOCK", "reserve"})
+from twinledger.storage.folder.draft import copy_folder
 
 
 @contextmanager
@@ -102,20 +96,3 @@ def refuse_within(folder: Path, path: Path) -> None:
     """
     if folder.resolve() in (path.resolve(), *path.resolve().parents):
         raise LedgerError(Code.CONFIG_INVALID, f"{path} lies within {folder}")
-
-
-def copy_folder(source: Path, target: Path) -> None:
-    """Creates a working copy. The target must not exist yet.
-
-    Raises:
-        StorageFailure: the disk failed or is full.
-    """
-    with as_storage_failure(f"copy {source.name}"):
-        target.mkdir()
-        for path in sorted(source.iterdir()):
-            if paths.is_dir(path):
-                copy_folder(path, target / path.name)
-            elif path.suffix == ".ldb" or is_chunk(path):
-                share_file(path, target / path.name)
-            elif paths.is_file(path) and path.name not in _LEFT_OUT:
-                shutil.copyfile(path, target / path.name)

@@ -14,6 +14,7 @@
     head.mark         the newest head this node signed, and its right to sign
     snapshots/        whole states of the chain, from which other nodes catch up
     chain.new/, installing  only while a snapshot replaces log and chain
+    format-N.new/     only while the folder is migrated to format N
 
 Only `create` makes a folder, never the start of a node: an empty folder that replaces a lost one
 must not come up as a fresh voter. The file `folder` is written last and makes it valid.
@@ -23,8 +24,8 @@ import fcntl
 import os
 import shutil
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -46,12 +47,14 @@ from twinledger.storage.disk.room import (
     FreeBytes,
     free_bytes,
 )
+from twinledger.storage.folder.draft import Draft, drafting, settle
 from twinledger.storage.folder.last_exit import (
     LastExit,
     prepare_last_exit,
     read_last_exit,
     write_last_exit,
 )
+from twinledger.storage.folder.migrations import FORMAT
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.folder.record import (
     FolderRecord,
@@ -147,7 +150,8 @@ class DataFolder:
             HeadBook.create(path / "heads")
             HeadMark.create(path / "head.mark")
             DiskRoom(path, reserve_bytes=reserve_bytes).make_reserve()
-            write_durably(path / "folder", encode_folder(FolderRecord(node_id, parsed.chain_id)))
+            record = FolderRecord(node_id, parsed.chain_id, FORMAT.version)
+            write_durably(path / "folder", encode_folder(record))
             yield
         except BaseException:
             for each in path.iterdir():
@@ -197,6 +201,7 @@ class DataFolder:
     ) -> Stores:
         """Opens and checks the log, then the stores derived from it. Works on a full disk too.
 
+        A folder of an earlier release is migrated first, which needs room.
         `kept_heights` is the number of heights before the newest whose state can be proven.
         `kept_changes_bytes` is the budget for the records that the newest blocks changed.
 
@@ -205,6 +210,7 @@ class DataFolder:
             StorageFailure: the disk failed or is full.
         """
         self.disk.prepare_opening()
+        migrate_folder(self.path)
         self.boot = _count_boot(self.path / "boot")
         finish_switch(self.path, self.chain_id)
         with ExitStack() as opened:
@@ -305,6 +311,23 @@ class DataFolder:
         trace: TracebackType | None,
     ) -> None:
         self.close()
+
+
+def migrate_folder(path: Path) -> None:
+    """Brings a folder that nobody else has open to the current format.
+
+    Raises:
+        LedgerError: FORMAT_UNKNOWN, DATA_DAMAGED, CONFIG_INVALID.
+        StorageFailure: the disk failed or is full.
+    """
+    record = decode_folder(_read(path / "folder"))
+    settle(path, record.version)
+
+    def transaction(version: int) -> AbstractContextManager[Draft]:
+        finish_switch(path, record.chain_id)  # or a chain of the old format would come in later
+        return drafting(path, version, encode_folder(replace(record, version=version)))
+
+    FORMAT.migrate(f"the data folder {path}", record.version, transaction)
 
 
 def _make_directory(path: Path) -> None:

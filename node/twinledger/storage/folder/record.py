@@ -23,24 +23,25 @@ from typing import Final
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import damaged
+from twinledger.storage.folder.migrations import FORMAT
 
-FORMAT: Final = 5
-"""A release that raises it must convert the folders of every release since 1.0 (format 5)."""
 _FIRST_LINE: Final = "twinledger data folder"
 
 
 @dataclass(frozen=True, slots=True)
 class FolderRecord:
-    """The node and the chain that a folder belongs to."""
+    """The node and the chain that a folder belongs to, and the version of its format."""
 
     node_id: NodeId
     chain_id: bytes
+    version: int
 
 
-def encode_folder(record: FolderRecord, version: int = FORMAT) -> bytes:
+def encode_folder(record: FolderRecord) -> bytes:
     """Returns the file's content."""
     text = (
-        f"{_FIRST_LINE}\nformat {version}\nnode {record.node_id}\nchain {record.chain_id.hex()}\n"
+        f"{_FIRST_LINE}\nformat {record.version}\n"
+        f"node {record.node_id}\nchain {record.chain_id.hex()}\n"
     ).encode()
     return text + _last_line(text)
 
@@ -49,17 +50,18 @@ def decode_folder(content: bytes) -> FolderRecord:
     """Decodes the file's content.
 
     Raises:
-        LedgerError: DATA_DAMAGED; FORMAT_UNKNOWN if it is intact but has another format.
+        LedgerError: DATA_DAMAGED; FORMAT_UNKNOWN if it is intact but of a format that is not known.
     """
     lines = _checked_lines("folder", content)
-    if lines[:2] != [_FIRST_LINE, f"format {FORMAT}"]:
+    number = lines[1].removeprefix("format ")
+    if lines[0] != _FIRST_LINE or not number.isdecimal() or not FORMAT.knows(int(number)):
         raise LedgerError(
             Code.FORMAT_UNKNOWN,
-            f"this program reads data folders of format {FORMAT}, this one says '{lines[1]}'",
+            f"this program writes data folders of format {FORMAT.version}, "
+            f"this one says '{lines[1]}'",
         )
-    return FolderRecord(
-        NodeId(lines[2].removeprefix("node ")), bytes.fromhex(lines[3].removeprefix("chain "))
-    )
+    node_id, chain_id = lines[2].removeprefix("node "), lines[3].removeprefix("chain ")
+    return FolderRecord(NodeId(node_id), bytes.fromhex(chain_id), int(number))
 
 
 def encode_boot(boot: int) -> bytes:

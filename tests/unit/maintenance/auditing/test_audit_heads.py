@@ -20,7 +20,7 @@ from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.damage import damages
 from twinledger.maintenance.auditing.drill import exercise
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.folder.copy import copy_folder
+from twinledger.storage.folder.draft import copy_folder
 from twinledger.storage.heads.mark import HeadMark, SignedMark
 from twinledger.storage.heads.records import NEWEST_KEY, change_key, members_key
 from twinledger.storage.snapshots.files import SnapshotFolder

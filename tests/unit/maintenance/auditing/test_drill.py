@@ -12,7 +12,7 @@ from scripts.benchmark.chain import Chain
 from twinledger.cli.root import root
 from twinledger.maintenance.auditing.damage import ADVICE, damages
 from twinledger.maintenance.auditing.drill import exercise
-from twinledger.storage.folder.copy import copy_folder
+from twinledger.storage.folder.draft import copy_folder
 
 
 @pytest.fixture(scope="module")

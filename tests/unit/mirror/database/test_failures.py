@@ -22,6 +22,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, writing
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database, driver_of
+from twinledger.mirror.database.migrations import FORMAT
 from twinledger.mirror.database.writing import Writer
 
 ENDLESS = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT count(*) FROM n"
@@ -63,10 +64,11 @@ def test_a_database_of_another_chain_or_version_is_refused_untouched(shared, wri
     writer.close()
     with refused(Code.DATABASE_OF_OTHER_CHAIN):
         Writer(database, bytes(32))
-    for step, code in ((1, Code.DATABASE_NEWER), (-1, Code.DATABASE_OLDER)):
-        execute(url, f"UPDATE mirror SET schema_version = {schema.VERSION + step}")
+    versions = {FORMAT.version + 1: Code.DATABASE_NEWER, FORMAT.oldest - 1: Code.DATABASE_OLDER}
+    for version, code in versions.items():
+        execute(url, f"UPDATE mirror SET schema_version = {version}")
         assert_refused_untouched(url, code)
-    execute(url, f"UPDATE mirror SET schema_version = {schema.VERSION}")
+    execute(url, f"UPDATE mirror SET schema_version = {FORMAT.version}")
     assert content(database) == before
 
 
@@ -229,3 +231,41 @@ def test_sqlites_log_is_cut_back(file, monkeypatch):
         for block in story().blocks[2:]:
             writer.append([block])
             assert Path(f"{file}-wal").stat().st_size <= 20_000
+
+
+def role_with_a_schema(url, name):
+    """Returns the address of a database for a new role that has an empty schema of its own."""
+    execute(url, f"CREATE ROLE {name} LOGIN PASSWORD '{PASSWORD}'")
+    execute(url, f"CREATE SCHEMA AUTHORIZATION {name}")
+    return url.replace("//mirror:", f"//{name}:")
+
+
+def test_a_role_with_an_empty_schema_is_not_refused_for_the_tables_of_others(postgres):
+    url = postgres.new_database()
+    with opened(url) as (others, writer):
+        writer.append(story().blocks[:1])
+        execute(url, "CREATE TABLE invoices (width INTEGER)")
+        before = content(others)
+        with opened(role_with_a_schema(url, "tenant")) as (own, own_writer):
+            assert own_writer.append(story().blocks).height == story().height
+            assert not check(own).findings
+        assert content(others) == before
+
+
+def test_a_schema_that_the_role_gets_later_does_not_hide_its_archive(postgres):
+    url = postgres.new_database()
+    with opened(url) as (_, writer):
+        writer.append(story().blocks[:2])
+    execute(url, "CREATE SCHEMA mirror")
+    with opened(url) as (_, writer):
+        assert writer.position().height == 1
+
+
+@pytest.mark.parametrize(
+    ("total", "numbers", "mean"),
+    [(5e-324, 3, 0.0), (-5e-324, 3, 0.0), (3e-300, 3, 1e-300), (1.5e308, 3, 5e307), (0.0, 0, None)],
+)
+def test_no_sum_breaks_the_view_of_totals(shared, filled, total, numbers, mean):
+    execute(shared[0], f"UPDATE totals SET sum = {total!r}, numbers = {numbers}")
+    means = {each for (each,) in rows(filled, "SELECT mean FROM v_totals")}
+    assert [*means] == [mean and pytest.approx(mean, rel=1e-15, abs=0)]

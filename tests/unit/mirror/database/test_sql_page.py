@@ -10,6 +10,7 @@ from tests.postgres import PASSWORD
 from tests.unit.execution.chain import START_US
 from tests.unit.mirror.database.story import opened, rows, story
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.migrations import FORMAT
 from twinledger.mirror.database.views import VIEWS
 
 PAGE = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
@@ -34,7 +35,7 @@ def test_the_page_has_every_table_with_its_columns_and_its_key():
         name: [(column.name, column.primary_key) for column in table.columns]
         for name, table in schema.metadata.tables.items()
     }
-    assert f"| `schema_version` | {schema.VERSION}." in PAGE
+    assert f"| `schema_version` | {FORMAT.version}." in PAGE
 
 
 def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(filled):
