@@ -27,7 +27,7 @@ class Problem:
     Attributes:
         code: The error's code.
         subject: What it concerns, such as a topic, a series or "the ledger".
-        message: The error's message when it first occurred.
+        message: The error's message when it last occurred.
         next_step: The advice.
         count: How often it has occurred, or how many readings it has hit.
         ended: Whether this is the report of its end.
@@ -71,19 +71,20 @@ class Problems:
         return tuple(each for codes in self._open.values() for each, _ in codes.values())
 
     def report(self, subject: str, error: LedgerError, count: int = 1) -> None:
-        """Reports a new problem, or counts a known one."""
+        """Reports a new problem, or counts a known one and updates its message."""
         label = subject = printable(subject, _SUBJECT_LENGTH_MAX)
         is_known = error.code in self._open.get(subject, ())
         if not is_known and self._is_crowded(error.code):
             subject = OTHERS
         codes = self._open.setdefault(subject, {})
-        if error.code in codes:
-            problem, _ = codes[error.code]
-            codes[error.code] = replace(problem, count=problem.count + count), self._clock()
-            return
         message = printable(error.message, _MESSAGE_LENGTH_MAX)
         if subject != label:
-            message += f" The first is {label}."
+            message += f" The latest is {label}."
+        if error.code in codes:
+            problem, _ = codes[error.code]
+            problem = replace(problem, message=message, count=problem.count + count)
+            codes[error.code] = problem, self._clock()
+            return
         problem = Problem(error.code, subject, message, printable(error.next_step), count)
         codes[error.code] = problem, self._clock()
         self._announce(problem)

@@ -17,7 +17,7 @@ _TWINS_MAX: Final = 100_000
 
 # Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
 _TABLE: Final = """
-kelvin 1 K, degreeCelsius 1 °C degC, degreeFahrenheit 5/9 °F degF;
+kelvin 1 K, degreeCelsius 1 °C degC C, degreeFahrenheit 5/9 °F degF F;
 pascal 1 Pa, hectopascal 100 hPa, kilopascal 1e3 kPa, bar 1e5, millibar 100 mbar,
     poundPerSquareInch 6894.757293168 psi;
 metre 1 m, millimetre 1e-3 mm, centimetre 1e-2 cm, kilometre 1e3 km, inch 0.0254 in, foot 0.3048 ft;

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-from tests.mosquitto import DEADLINE_S, Mosquitto
+from tests.mosquitto import DEADLINE_S, Broker
 from twinledger.connectors import Status, read_status
 from twinledger.connectors.mqtt.settings import BrokerSection
 from twinledger.devnet.layout import Layout, profile_path
@@ -16,7 +16,7 @@ SIGNER = "utility/admin"
 
 
 def settings_file(
-    folder: Path, layout: Layout, broker: Mosquitto | BrokerSection, rest: str, signer=SIGNER
+    folder: Path, layout: Layout, broker: Broker | BrokerSection, rest: str, signer=SIGNER
 ) -> Path:
     """Writes a settings file; `rest` begins within [broker]."""
     path = folder / "my plant.toml"

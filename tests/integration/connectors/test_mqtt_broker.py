@@ -2,8 +2,9 @@
 
 import asyncio
 import shutil
+import ssl
 import subprocess
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -13,78 +14,23 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.integration.connectors.plant import SIGNER, settings_file
-from tests.mosquitto import DEADLINE_S, Device, Mosquitto
+from tests.integration.connectors.in_process import (
+    BARE,
+    connector,
+    outbox_of,
+    publish,
+    receive,
+    until,
+)
+from tests.integration.connectors.plant import settings_file
+from tests.mosquitto import DEADLINE_S, Mosquitto
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.connectors import Outbox, Problem, read_status
-from twinledger.connectors.mqtt import intake, running
+from twinledger.connectors.mqtt import intake
 from twinledger.connectors.mqtt.intake import Intake
-from twinledger.connectors.mqtt.session import WINDOW, Message, Session, open_session
+from twinledger.connectors.mqtt.session import WINDOW, open_session
 from twinledger.connectors.mqtt.settings import BrokerSection, Settings, load
-from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
-
-BARE = '\n[[readings]]\ntopic = "plant/{machine}"\ntwin = "{machine}"\nseries = "bare"'
-
-
-@pytest.fixture(scope="module")
-def layout(tmp_path_factory: pytest.TempPathFactory) -> Layout:
-    return create(tmp_path_factory.mktemp("down") / "D", 1)
-
-
-def outbox_of(settings: Settings, layout: Layout) -> Outbox:
-    return Outbox(settings.outbox.file, profile=layout.profile, identity=layout.identity(SIGNER))
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(DEADLINE_S):
-        while not condition():  # noqa: ASYNC110 - other processes announce nothing
-            await asyncio.sleep(0.01)
-
-
-async def publish(broker: Mosquitto, topic: str, *payloads: str, **options) -> None:
-    def blocking() -> None:
-        with Device(broker) as device:
-            device.publish(topic, *payloads, **options)
-
-    await asyncio.to_thread(blocking)
-
-
-async def receive(session: Session, count: int) -> list[Message]:
-    messages: list[Message] = []
-    while len(messages) < count:
-        messages += await session.receive()
-    return messages
-
-
-class Run:
-    """A connector in this process."""
-
-    def __init__(self, settings: Settings) -> None:
-        self.problems: list[Problem] = []
-        self.subscribed: list[list[str]] = []
-        self._file = settings.outbox.file
-
-    @property
-    def accepted(self) -> int:
-        return read_status(self._file).accepted
-
-    def reports(self, code: Code) -> list[Problem]:
-        return [each for each in self.problems if each.code is code]
-
-
-@asynccontextmanager
-async def connector(settings: Settings, layout: Layout) -> AsyncIterator[Run]:
-    run, identity = Run(settings), layout.identity(SIGNER)
-    task = asyncio.create_task(
-        running.run(settings, identity, run.problems.append, run.subscribed.append)
-    )
-    try:
-        yield run
-    finally:
-        (result,) = await cancel_and_wait(task)
-        assert isinstance(result, asyncio.CancelledError), result
 
 
 @pytest.mark.parametrize("version", ["5", "3.1.1"])
@@ -203,6 +149,38 @@ def test_an_expired_certificate_is_reported_once_and_its_renewal_needs_no_restar
         text = config.read_text().replace("tls = false", files).replace("127.0.0.1", "localhost")
         config.write_text(text)
         asyncio.run(renew(broker, load(config)))
+
+
+def test_an_authority_made_as_in_mosquittos_manual_is_trusted_by_every_python(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    create_default_context = ssl.create_default_context
+
+    def as_in_python_3_13(**options) -> ssl.SSLContext:
+        context = create_default_context(**options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    async def log_in(broker: Mosquitto, ca_file: Path) -> None:
+        address = f"localhost:{broker.port}"
+        async with open_session(BrokerSection(address=address, client_id="a", ca_file=ca_file)):
+            pass
+
+    if not shutil.which("openssl"):
+        pytest.skip("openssl is not installed")
+    key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    for command in (
+        f"req -new -x509 {key} -extensions v3_ca -keyout ca.key -out ca.crt -subj /CN=plant",
+        f"req -new {key} -keyout broker.key -out broker.csr -subj /CN=localhost",
+        "x509 -req -in broker.csr -CA ca.crt -CAkey ca.key -CAcreateserial -out broker.crt",
+    ):
+        subprocess.run(["openssl", *command.split()], cwd=tmp_path, check=True)
+    monkeypatch.setattr(ssl, "create_default_context", as_in_python_3_13)
+    tls = f"certfile {tmp_path}/broker.crt", f"keyfile {tmp_path}/broker.key"
+    with Mosquitto(tmp_path, *tls) as broker:
+        asyncio.run(log_in(broker, tmp_path / "ca.crt"))
+        with pytest.raises(LedgerError, match="BROKER_TLS_FAILED"):
+            asyncio.run(log_in(broker, write_certificate(tmp_path / "stranger.pem", 1)))
 
 
 @pytest.mark.parametrize("version", ["5", "3.1.1"])

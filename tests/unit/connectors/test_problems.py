@@ -21,6 +21,16 @@ def test_a_problem_is_reported_once_and_again_with_its_count_when_it_ends():
     assert problems.open == ()
 
 
+def test_an_open_problem_has_its_latest_message():
+    reports: list[Problem] = []
+    problems = Problems(reports.append)
+    for detail in ("Connection refused", "Packet too large"):
+        problems.report("the broker", LedgerError(Code.BROKER_UNREACHABLE, detail))
+    (problem,) = problems.open
+    assert (len(reports), problem.count) == (1, 2)
+    assert "Packet too large" in problem.message
+
+
 def test_a_problem_that_comes_and_goes_ends_only_after_a_quiet_time():
     reports: list[Problem] = []
     now = 0

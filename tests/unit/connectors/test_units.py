@@ -12,6 +12,8 @@ from twinledger.connectors.units import converted
     [
         (68.9, "°F", "degreeCelsius", 20.5),
         (-40, "degreeCelsius", "degreeFahrenheit", -40),
+        (21.5, "C", "degreeCelsius", 21.5),
+        (68.9, "F", "degreeCelsius", 20.5),
         (0, "degC", "kelvin", 273.15),
         (2.5, "bar", "kilopascal", 250.0),
         (36, "m³/h", "litrePerSecond", 10),
@@ -30,6 +32,12 @@ def test_a_value_is_converted_exactly(value, unit, model_unit, expected) -> None
 def test_anything_else_is_refused(value, unit) -> None:
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         converted(value, unit, "pascal")
+
+
+@pytest.mark.parametrize(("unit", "model_unit"), [("C", "coulomb"), ("F", "farad")])
+def test_c_and_f_are_only_temperatures(unit: str, model_unit: str) -> None:
+    with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        converted(1, unit, model_unit)
 
 
 def test_every_convertible_unit_has_its_name_from_dtdl() -> None:

@@ -4,9 +4,13 @@ Read in this order:
 
     topics        patterns with named parts, and templates that use them
     settings      the settings file
+    clocks        local times, and clocks that jump back
     payloads      from a message to readings, or to the answer to a command
+    origins       tells new messages from those that subscribing has caused
+    paho_client   the library's client, with the login and TLS
     session       one connection to the broker
     intake        stores messages in the outbox, and only then acknowledges them
+    subscriptions brings the broker's subscriptions in line with the settings
     publishing    sends the state of twins and their open requests to the broker
     running       keeps both directions going through every outage
     checking      tries the settings without recording anything

@@ -1,28 +1,35 @@
 """Tries the settings against the broker and the ledger, and records nothing."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Identity, Ledger, connect
-from twinledger.connectors.mqtt.session import open_session
+from twinledger.connectors.mqtt.payloads import sparkplug_error
+from twinledger.connectors.mqtt.publishing import require_features
+from twinledger.connectors.mqtt.session import Limits, Session, open_session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
-from twinledger.connectors.mqtt.topics import names_in
+from twinledger.connectors.mqtt.topics import fill, names_in
 from twinledger.connectors.units import ModelUnits, converted
 from twinledger.ledger.errors import Code, LedgerError
 
 _TIMEOUT_SECONDS: Final = 10.0
+_NO_TWIN: Final = "(check)"
+"""Stands for the twin in the topic of a probe. No twin can have this id."""
 
 
 async def check(
     settings: Settings, identity: Identity
-) -> AsyncIterator[tuple[str, str | LedgerError]]:
+) -> AsyncGenerator[tuple[str, str | LedgerError], None]:
     """Yields each thing that it tried, with a remark or an error. A connector may be running."""
     try:
         async with open_session(settings.broker, trial=True) as session:
-            for topic_filter in settings.filters:
-                await session.subscribe(topic_filter)
-        yield "the broker", f"{settings.broker.address} accepts the login and the subscriptions"
+            yield "the broker", await _check_subscriptions(session, settings)
+            if settings.publish:
+                try:
+                    yield "publishing", await _check_publishing(session, settings)
+                except LedgerError as error:
+                    yield "publishing", error
     except LedgerError as error:
         yield "the broker", error
     try:
@@ -40,8 +47,48 @@ async def check(
         yield "the ledger", error
 
 
+async def _check_subscriptions(session: Session, settings: Settings) -> str:
+    address = settings.broker.address
+    if session.resumed:
+        return (
+            f"{address} accepts the login; no subscription was tried, because the broker gave "
+            "this check an existing session, which may be the connector's"
+        )
+    for topic_filter in settings.filters:
+        await session.subscribe(topic_filter)
+    return f"{address} accepts the login and the subscriptions"
+
+
+async def _check_publishing(session: Session, settings: Settings) -> str:
+    """With MQTT 3.1.1 only a message can tell. An empty one leaves nothing retained."""
+    limits = session.limits
+    require_features(settings, limits)
+    features = f"QoS {limits.qos}"
+    states = [each.state for each in settings.publish if each.state]
+    if states and limits.retain:
+        features = f"retained messages and {features}"
+    for state in states if settings.broker.version != "5" else ():
+        topic = fill(state.text, {"twin": _NO_TWIN})
+        try:
+            await session.publish(topic, "")
+        except LedgerError as error:
+            detail = (
+                f"it ended the connection at an empty message to {topic}, so it lacks "
+                f"{features.replace(' and ', ' or ')}, or forbids the topic"
+            )
+            raise LedgerError(Code.BROKER_LIMITED, detail) from error
+    size = (
+        f", up to {limits.packet_bytes:,} bytes"
+        if limits.packet_bytes < Limits().packet_bytes
+        else ""
+    )
+    return f"the broker takes {features}{size}"
+
+
 async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:
     """Returns a remark on a mapping. Which twins a topic's parts will name, only messages tell."""
+    if error := sparkplug_error(mapping.topic.text):
+        raise error
     name = mapping.series or mapping.property or ""
     if names_in(mapping.twin):
         prefix = mapping.twin.partition("{")[0]

@@ -1,11 +1,14 @@
-"""Turns the payload of a message into a reading, or into the answer to a command."""
+"""Turns the payload of a message into readings, or into the answer to a command."""
 
 import math
+import re
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any, Final
 
-from twinledger.client.typed_times import parse_time
+from twinledger.client.wire import microseconds
 from twinledger.connectors import Answer, Kind, Reading
+from twinledger.connectors.mqtt.clocks import Clocks, Series
 from twinledger.connectors.mqtt.settings import ReadingMapping
 from twinledger.connectors.mqtt.topics import fill
 from twinledger.ledger import json_form
@@ -16,10 +19,21 @@ PAYLOAD_BYTES_MAX: Final = 64 << 10
 
 _NANOSECONDS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _NUMBER_MAX: Final = 1e30
+_MISSING: Final = object()
+_STRING: Final = r'"(?:[^"\\]|\\.)*+"?'
+"""Comes first in the next two, so that nothing within quotes is replaced."""
+_NOT_FINITE: Final = re.compile(
+    rf"{_STRING}|([-+]?\b(?:nan|inf|infinity)\b)", re.IGNORECASE | re.DOTALL
+)
+_NUMBER: Final = re.compile(rf"{_STRING}|(-?[0-9][0-9.eE+-]*)", re.DOTALL)
+_CODE: Final = re.compile(rb"\s*(?:0[0-9]+|[0-9]+[eE][0-9]+|[0-9]+(?:_[0-9]+)+)\s*")
+_SPARKPLUG: Final = re.compile(r"spBv1\.0/(?!STATE/)")
 
 
-def content_of(payload: bytes) -> Any:
+def content_of(payload: bytes, *, as_text: bool = False) -> Any:
     """Returns a payload as JSON if it is JSON, else as a number if it is one, else as text.
+
+    With `as_text`, every number in it is a text, as it is written.
 
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or an error of `json_form.parse`.
@@ -32,37 +46,82 @@ def content_of(payload: bytes) -> Any:
         raise _unreadable("it is not text in UTF-8") from None
     if not text:
         raise _unreadable("it is empty")
+    is_document = text[0] in '{["'
+    if as_text:
+        quoted = _NUMBER.sub(lambda match: f'"{match[1]}"' if match[1] else match[0], text)
+        try:
+            return _document(quoted) if is_document else text
+        except LedgerError:
+            return text  # such as [E12] overheated
+    if is_document:
+        return _document(text)
     try:
         return json_form.parse(text)
     except LedgerError as error:
-        if error.code is not Code.BAD_REQUEST:
+        if error.code not in (Code.BAD_REQUEST, Code.NOT_FINITE):
             raise
-        if text[0] in '{["':
-            raise _unreadable(error.detail) from error
     try:
         return float(text)  # as C prints them: +1.5, .5, nan
     except ValueError:
         return text
 
 
+def looks_like_code(payload: bytes) -> bool:
+    """Returns whether a payload is read as a number though it may be none: 0071, or 4E21."""
+    return _CODE.fullmatch(payload) is not None
+
+
+def sparkplug_error(topic: str) -> LedgerError | None:
+    """Returns the error for a topic that carries Sparkplug's protobuf; None for any other."""
+    return _unreadable("Sparkplug B is not supported") if _SPARKPLUG.match(topic) else None
+
+
+def entries_of(mapping: ReadingMapping, content: Any) -> list[Any]:
+    """Returns the parts of a message that hold one reading each: itself, or those of its list.
+
+    Raises:
+        LedgerError: PAYLOAD_UNREADABLE.
+    """
+    path = mapping.value_at
+    if mapping.each_at:
+        if mapping.optional and _is_absent(content, mapping.each_at):
+            return []
+        if not isinstance(entries := _at(content, mapping.each_at), list):
+            raise _unreadable(f"it has no list at {mapping.each_at}")
+    elif isinstance(content, list) and path and not path.partition(".")[0].isdecimal():
+        entries = content
+    else:
+        entries = [content]
+    return [each for each in entries if not (mapping.optional and _is_absent(each, path))]
+
+
 def reading_of(
-    mapping: ReadingMapping, parts: Mapping[str, str], content: Any, arrival_us: int
+    mapping: ReadingMapping,
+    parts: Mapping[str, str],
+    entry: Any,
+    arrival_us: int,
+    clocks: Clocks | None = None,
 ) -> Reading:
-    """Returns the reading that a mapping takes from a message.
+    """Returns the reading in an entry. `clocks` knows earlier ones, and collects the warnings.
 
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or the error of a name or value that no ledger takes.
     """
-    value = json_form.value_from_json(_at(content, mapping.value_at))
+    value = _at(entry, mapping.value_at)
+    if isinstance(value, float) and not math.isfinite(value):
+        raise LedgerError(Code.NOT_FINITE, mapping.value_at or "the payload")
+    value = json_form.value_from_json(value)
     if mapping.numeric:
         value = _number(value)
-    time_us = _time_us(_at(content, mapping.time_at), mapping) if mapping.time_at else arrival_us
-    unit = _at(content, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
+    series = fill(mapping.twin, parts), fill(mapping.series or mapping.property or "", parts)
+    time_us = arrival_us
+    if mapping.time_at:
+        time = _at(entry, mapping.time_at)
+        time_us = _time_us(time, mapping, series, arrival_us, clocks or Clocks())
+    unit = _at(entry, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
     if not isinstance(unit, str):
         raise _unreadable(f"its unit at {mapping.unit_at} is not a text")
-    name = fill(mapping.series or mapping.property or "", parts)
-    kind = Kind.SAMPLE if mapping.series else Kind.PROPERTY
-    return Reading(fill(mapping.twin, parts), name, time_us, value, kind, unit)
+    return Reading(*series, time_us, value, Kind.SAMPLE if mapping.series else Kind.PROPERTY, unit)
 
 
 def answer_of(twin_id: str, content: Any) -> Answer:
@@ -78,16 +137,46 @@ def answer_of(twin_id: str, content: Any) -> Answer:
     return Answer(twin_id, name, number, json_form.value_from_json(content.get("result")), error)
 
 
+def _document(text: str) -> Any:
+    """Parses JSON in which a failed sensor may have put NaN. Only that value is then refused."""
+    try:
+        try:
+            return json_form.parse(text)
+        except LedgerError:
+            overflowing = _NOT_FINITE.sub(lambda match: "1e999" if match[1] else match[0], text)
+            return json_form.parse(overflowing)
+    except LedgerError as error:
+        if error.code is Code.BAD_REQUEST:
+            raise _unreadable(error.detail) from error
+        raise
+
+
 def _at(content: Any, path: str | None) -> Any:
     """Returns the part of a JSON document at a path such as `data.values.0`."""
-    for key in path.split(".") if path else ():
-        if isinstance(content, dict) and key in content:
-            content = content[key]
-        elif isinstance(content, list) and key.isdecimal() and int(key) < len(content):
-            content = content[int(key)]
-        else:
-            raise _unreadable(f"it has nothing at {path}")
-    return content
+    if (part := _find(content, path)) is _MISSING:
+        raise _unreadable(f"it has nothing at {path}")
+    return part
+
+
+def _is_absent(content: Any, path: str | None) -> bool:
+    return (part := _find(content, path)) is _MISSING or part is None
+
+
+def _find(content: Any, path: str | None) -> Any:
+    return _descend(content, path.split(".")) if path else content
+
+
+def _descend(content: Any, steps: list[str]) -> Any:
+    """A key may have dots, as pm2.5 has. The shortest key that leads to a value is taken."""
+    if not steps:
+        return content
+    if isinstance(content, list) and steps[0].isdecimal() and int(steps[0]) < len(content):
+        return _descend(content[int(steps[0])], steps[1:])
+    for count in range(1, len(steps) + 1) if isinstance(content, dict) else ():
+        key = ".".join(steps[:count])
+        if key in content and (part := _descend(content[key], steps[count:])) is not _MISSING:
+            return part
+    return _MISSING
 
 
 def _number(value: object) -> float:
@@ -101,10 +190,14 @@ def _number(value: object) -> float:
         raise _unreadable(f"{excerpt(value)} is not a number") from None
 
 
-def _time_us(time: Any, mapping: ReadingMapping) -> int:
+def _time_us(
+    time: Any, mapping: ReadingMapping, series: Series, arrival_us: int, clocks: Clocks
+) -> int:
     try:
         if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
-            return parse_time(time)[0]
+            if (stated := datetime.fromisoformat(time)).tzinfo is not None:
+                return microseconds(stated)
+            return clocks.local_time_us(series, stated, mapping.time_zone, arrival_us)
         number = json_form.parse(time) if isinstance(time, str) else time
     except (ValueError, OverflowError, LedgerError):
         raise _unreadable(f"{excerpt(time)} is not a time") from None

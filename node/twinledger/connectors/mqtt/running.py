@@ -1,7 +1,6 @@
 """Runs the connector: keeps both directions going through outages of the broker and the ledger."""
 
 import asyncio
-import json
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import nullcontext
 from typing import Any, Final, NoReturn
@@ -13,14 +12,14 @@ from twinledger.client.connection.failures import cancel_and_wait, end_if_cancel
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.intake import Intake
-from twinledger.connectors.mqtt.publishing import Publisher
+from twinledger.connectors.mqtt.publishing import Publisher, require_features
 from twinledger.connectors.mqtt.session import Session, open_session
 from twinledger.connectors.mqtt.settings import Settings
+from twinledger.connectors.mqtt.subscriptions import SESSION, Subscriptions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
 
 _BROKER: Final = "the broker"
-_SUBSCRIBED: Final = "mqtt/subscribed"
 _BROKER_ERRORS: Final = (
     Code.BROKER_UNREACHABLE,
     Code.BROKER_REFUSED,
@@ -74,8 +73,8 @@ class _Connector:
         on_subscribed: Callable[[list[str]], None],
     ) -> None:
         self._settings, self._identity, self._outbox = settings, identity, outbox
-        self._on_subscribed: Callable[[list[str]], None] | None = on_subscribed
         self._intake = Intake(settings, outbox)
+        self._subscriptions = Subscriptions(settings, outbox, self._intake.heard, on_subscribed)
         self._publishers = [Publisher(each, outbox.problems) for each in settings.publish]
         self._session: Session | None = None
         self._pause_seconds = _PAUSE_SECONDS_MIN
@@ -83,7 +82,8 @@ class _Connector:
     async def run(self) -> NoReturn:
         while True:
             try:
-                async with open_session(self._settings.broker) as session:
+                origins = self._subscriptions.origins()
+                async with open_session(self._settings.broker, origins=origins) as session:
                     self._session = session
                     await self._serve(session)
             except LedgerError as error:
@@ -95,7 +95,11 @@ class _Connector:
 
     async def _serve(self, session: Session) -> None:
         """Lets the intake finish when the connection fails: it has noted what it is storing."""
-        works: list[Coroutine[Any, Any, None]] = [self._subscribe(session)]
+        self._subscriptions.begin(session)
+        self._note_features(session)
+        works: list[Coroutine[Any, Any, None]] = [self._subscriptions.run(session), self._steady()]
+        if self._settings.broker.version != "5":
+            works.append(self._intake.confirm(session))
         works += [self._publish(each, session) for each in self._publishers]
         intake = asyncio.create_task(self._intake.run(session))
         others = [asyncio.create_task(each) for each in works]
@@ -110,41 +114,23 @@ class _Connector:
             await intake
         finally:
             await cancel_and_wait(intake, *others)
+            if session.ended_on is not None:  # the broker is there, and the other twins wait
+                self._pause_seconds = _PAUSE_SECONDS_MIN
 
-    async def _subscribe(self, session: Session) -> None:
-        """Subscribes to the filters of the settings, and ends those of earlier settings."""
-        outbox, wanted = self._outbox, self._settings.filters
-        earlier: list[str] = json.loads(str(outbox.mark(_SUBSCRIBED) or "[]"))
-        if earlier and not session.resumed:
-            outbox.problems.report("the session", LedgerError(Code.BROKER_FORGOT))
-        for topic_filter in sorted({*earlier} - {*wanted}):
-            await self._attempt(topic_filter, session.unsubscribe)
-        subscribed = [each for each in wanted if await self._attempt(each, session.subscribe)]
-        if earlier != wanted and len(subscribed) == len(wanted):
-            await outbox.put([], marks={_SUBSCRIBED: json.dumps(wanted)})
-        if self._on_subscribed and (subscribed or not wanted):
-            self._on_subscribed(subscribed)
-            self._on_subscribed = None
+    def _note_features(self, session: Session) -> None:
+        try:
+            require_features(self._settings, session.limits)
+        except LedgerError as error:
+            self._outbox.problems.report(_BROKER, error)
+        else:
+            self._outbox.problems.resolve(_BROKER, Code.BROKER_LIMITED)
+
+    async def _steady(self) -> None:
         await asyncio.sleep(_STEADY_SECONDS)
         self._pause_seconds = _PAUSE_SECONDS_MIN
         for code in _BROKER_ERRORS:
-            outbox.problems.resolve(_BROKER, code)
-        outbox.problems.resolve("the session")
-
-    async def _attempt(
-        self, topic_filter: str, call: Callable[[str], Coroutine[Any, Any, None]]
-    ) -> bool:
-        """Returns whether the broker agreed. One refused filter does not stop the others."""
-        subject = f"filter {topic_filter}"
-        try:
-            await call(topic_filter)
-        except LedgerError as error:
-            if error.code is not Code.BROKER_REFUSED:
-                raise
-            self._outbox.problems.report(subject, error)
-            return False
-        self._outbox.problems.resolve(subject)
-        return True
+            self._outbox.problems.resolve(_BROKER, code)
+        self._outbox.problems.resolve(SESSION)
 
     async def _publish(self, publisher: Publisher, session: Session) -> None:
         profile = self._settings.ledger.profile
@@ -153,7 +139,7 @@ class _Connector:
                 async with connect(profile=profile, identity=self._identity) as ledger:
                     await publisher.run(ledger, session)
             except LedgerError as error:
-                if error.code is Code.BROKER_UNREACHABLE:
+                if error.code in (Code.BROKER_UNREACHABLE, Code.BROKER_TLS_FAILED):
                     raise
                 end_if_cancelled()
                 self._outbox.problems.report(publisher.subject, error)

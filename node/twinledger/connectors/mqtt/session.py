@@ -9,17 +9,15 @@ import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any, Final
 
-from cryptography import x509
 from paho.mqtt import client as paho
-from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.packettypes import PacketTypes
-from paho.mqtt.properties import Properties, VariableByteIntegers
+from paho.mqtt.subscribeoptions import SubscribeOptions
 
+from twinledger.connectors.mqtt.origins import Origins
+from twinledger.connectors.mqtt.paho_client import new_client, properties_of
 from twinledger.connectors.mqtt.settings import BrokerSection
-from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
 
@@ -31,6 +29,12 @@ _PACKET_BYTES_MAX: Final = 1 << 20
 _KEEPALIVE_SECONDS: Final = 30
 _ANSWER_SECONDS: Final = 30.0
 _SESSION_FOR_EVER: Final = 0xFFFFFFFF
+_HEADER_BYTES_MAX: Final = 15
+"""The most that a PUBLISH of the connector has besides its topic and its payload."""
+_TICK_SECONDS: Final = 0.1
+_CALM_MESSAGES: Final = 10
+_CALM_TICKS: Final = 20
+_BUSY_TICKS: Final = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +47,7 @@ class Message:
         packet_id: The number by which it is acknowledged; 0 if it came with QoS 0.
         redelivered: Whether the broker may have sent it before (the flag DUP).
         retained: Whether it is an old message, sent because of a subscription.
+        copy: Whether it has also come for another subscription.
     """
 
     topic: str
@@ -50,16 +55,37 @@ class Message:
     packet_id: int = 0
     redelivered: bool = False
     retained: bool = False
+    copy: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """What a broker takes, by its CONNACK (MQTT 5, section 3.2.2.3) and by the settings."""
+
+    retain: bool = True
+    qos: int = 1
+    packet_bytes: int = 2**28
+    subscription_ids: bool = False
 
 
 @asynccontextmanager
-async def open_session(broker: BrokerSection, *, trial: bool = False) -> AsyncIterator["Session"]:
-    """Connects. A trial has another client id, and leaves nothing behind at the broker.
+async def open_session(
+    broker: BrokerSection, *, trial: bool = False, origins: Origins | None = None
+) -> AsyncIterator["Session"]:
+    """Connects. A trial has another client id, acknowledges nothing, and ends no session.
+
+    A broker may replace the client id by the username, and so give a trial the connector's own
+    session. The trial is then `resumed`, and must not subscribe. Any other leaves nothing behind.
 
     Raises:
         LedgerError: BROKER_UNREACHABLE, BROKER_REFUSED, BROKER_TLS_FAILED or CONFIG_INVALID.
     """
-    with closing(Session(broker, trial=trial)) as session:
+    with closing(Session(broker, origins or Origins(), trial=trial)) as session:
+        await session.connect()
+        if session.resumed or not trial:
+            yield session
+            return
+    with closing(Session(broker, Origins(), trial=True, clean=True)) as session:
         await session.connect()
         yield session
 
@@ -69,13 +95,30 @@ class Session:
 
     Attributes:
         resumed: Whether the broker still had the subscriptions and messages of this client id.
+        limits: What the broker takes. `publish` obeys them.
+        origins: The judge of its messages.
+        received: The number of messages that have arrived.
+        ended_on: The topic of the message that the broker left unanswered when the connection
+            ended, if any. That is how many brokers refuse a message.
     """
 
-    def __init__(self, broker: BrokerSection, *, trial: bool) -> None:
-        self.resumed = False
-        self._broker, self._trial = broker, trial
+    def __init__(
+        self, broker: BrokerSection, origins: Origins, *, trial: bool, clean: bool = False
+    ) -> None:
+        self.resumed, self.limits, self.origins = False, Limits(), origins
+        self.received = 0
+        self.ended_on: str | None = None
+        self._broker, self._trial, self._clean = broker, trial, clean
         self._loop = asyncio.get_running_loop()
-        self._client = _client(broker, trial=trial)
+        client_id = f"{broker.client_id}-check" if trial else broker.client_id
+        self._client = new_client(broker, client_id, clean=clean)
+        self._acknowledged = self._pongs = 0
+        self._peak = 0
+        """The most messages that were unacknowledged at once, in this tick of `until_caught_up`."""
+        self._subscription_id = 0
+        """That of the latest SUBSCRIBE; 0 if it had none."""
+        self._publishing = asyncio.Lock()
+        """One at a time: that suits every Receive Maximum, and shows which one is refused."""
         self._inbox: list[Message] = []
         self._inbox_bytes = 0
         self._replies: dict[int | None, Sequence[Any] | None] = {0: None}
@@ -96,15 +139,20 @@ class Session:
         """Whether so many messages wait that no more are read."""
         return len(self._inbox) >= WINDOW or self._inbox_bytes >= _INBOX_BYTES_MAX
 
+    @property
+    def replays_retained(self) -> bool:
+        """Whether subscribing brings the retained messages. Only MQTT 5 can decline them."""
+        return self._broker.version != "5"
+
     async def connect(self) -> None:
         """Connects and logs in."""
         client, address = self._client, self._broker.address
         options: dict[str, Any] = {}
         if self._broker.version == "5":
-            expiry = 0 if self._trial else _SESSION_FOR_EVER
+            expiry = 0 if self._clean else _SESSION_FOR_EVER
             limits = {"ReceiveMaximum": WINDOW, "MaximumPacketSize": _PACKET_BYTES_MAX}
-            properties = _properties(PacketTypes.CONNECT, SessionExpiryInterval=expiry, **limits)
-            options = {"clean_start": self._trial, "properties": properties}
+            properties = properties_of(PacketTypes.CONNECT, SessionExpiryInterval=expiry, **limits)
+            options = {"clean_start": self._clean, "properties": properties}
         try:
             host, port = host_and_port(address)
             await asyncio.to_thread(client.connect, host, port, _KEEPALIVE_SECONDS, **options)
@@ -119,7 +167,16 @@ class Session:
 
     async def subscribe(self, topic_filter: str) -> None:
         """Subscribes with QoS 1; BROKER_REFUSED if the broker grants less."""
-        _, packet_id = self._client.subscribe(topic_filter, qos=1)
+        self._subscription_id = number = self.origins.subscription_ids.get(topic_filter, 0)
+        if self.replays_retained:
+            self.origins.expect_replay()
+            _, packet_id = self._client.subscribe(topic_filter, qos=1)
+        else:
+            options = SubscribeOptions(qos=1, retainHandling=SubscribeOptions.RETAIN_DO_NOT_SEND)
+            properties = None
+            if number and self.limits.subscription_ids:
+                properties = properties_of(PacketTypes.SUBSCRIBE, SubscriptionIdentifier=number)
+            _, packet_id = self._client.subscribe(topic_filter, 0, options, properties)
         action = f"subscribing to {topic_filter}"
         if (await self._reply(packet_id, action)) == 0:
             raise LedgerError(Code.BROKER_REFUSED, f"{action}: it grants only QoS 0")
@@ -130,12 +187,51 @@ class Session:
         await self._reply(packet_id, f"unsubscribing from {topic_filter}")
 
     async def publish(self, topic: str, payload: str, *, expiry_seconds: int | None = None) -> None:
-        """Returns when the broker has a message. One that does not expire is retained."""
-        properties = None
+        """Returns when the broker has a message. One that does not expire is retained.
+
+        Raises:
+            LedgerError: PUBLISH_REFUSED if it is too large; BROKER_REFUSED; or why the connection
+                has ended, in which case `ended_on` says whether this message may be the cause.
+        """
+        limits, data, properties = self.limits, payload.encode(), None
+        if (size := _HEADER_BYTES_MAX + len(topic.encode()) + len(data)) > limits.packet_bytes:
+            detail = f"{size:,} bytes for {topic}, and it takes {limits.packet_bytes:,}"
+            raise LedgerError(Code.PUBLISH_REFUSED, detail)
         if expiry_seconds is not None and self._broker.version == "5":
-            properties = _properties(PacketTypes.PUBLISH, MessageExpiryInterval=expiry_seconds)
-        sent = self._client.publish(topic, payload, 1, expiry_seconds is None, properties)
-        await self._reply(sent.mid, f"publishing to {topic}")
+            properties = properties_of(PacketTypes.PUBLISH, MessageExpiryInterval=expiry_seconds)
+        retain, action = limits.retain and expiry_seconds is None, f"publishing to {topic}"
+        async with self._publishing:
+            self._require_open()
+            sent = self._client.publish(topic, data, limits.qos, retain, properties)
+            try:
+                await (self._reply(sent.mid, action) if limits.qos else self.round_trip())
+            except LedgerError as error:
+                if error.code is not Code.BROKER_REFUSED and not self.is_full:
+                    self.ended_on = topic
+                    self.abandon(error)
+                raise
+
+    async def round_trip(self) -> None:
+        """Returns when the broker has read everything that was sent before."""
+        self._require_open()
+        self._client.ping()
+        pings = self._client.pings
+        await self._answer(lambda: self._pongs >= pings, "a ping")
+
+    async def until_caught_up(self) -> None:
+        """Returns when the messages that waited at the broker are read and acknowledged.
+
+        MQTT has no sign for that. But a broker with a backlog sends as many at once as it may, so
+        it has none after two seconds of only a few at a time. Where devices never leave such a
+        calm, half a minute of keeping up must do.
+        """
+        calm_ticks = busy_ticks = 0
+        while calm_ticks < _CALM_TICKS and busy_ticks < _BUSY_TICKS:
+            self._peak = self.received - self._acknowledged
+            await asyncio.sleep(_TICK_SECONDS)
+            self._require_open()
+            calm_ticks = calm_ticks + 1 if self._peak < _CALM_MESSAGES else 0
+            busy_ticks += self._peak < WINDOW // 2
 
     async def receive(self) -> list[Message]:
         """Returns the messages that have arrived, at least one, in order."""
@@ -146,6 +242,7 @@ class Session:
 
     def acknowledge(self, messages: Sequence[Message]) -> None:
         """Lets the broker forget messages. If the connection is lost, it sends them again."""
+        self._acknowledged += len(messages)
         for each in messages:
             if each.packet_id and self._descriptor is not None:
                 self._client.ack(each.packet_id, 1)
@@ -170,7 +267,8 @@ class Session:
         client.on_connect = self._on_connect
         client.on_message = self._on_message
         client.on_log = self._on_log
-        client.on_subscribe = lambda _c, _u, number, codes, _p: self._on_reply(number, codes)
+        client.on_pong = self._on_pong
+        client.on_subscribe = self._on_subscribed
         client.on_unsubscribe = lambda _c, _u, number, codes, _p: self._on_reply(number, codes)
         client.on_publish = lambda _c, _u, number, code, _p: self._on_reply(number, [code])
         client.on_disconnect = lambda _c, _u, _f, code, _p: self._on_lost(str(code))
@@ -224,19 +322,39 @@ class Session:
         self._client.loop_misc()
         self._watch_socket()
 
-    def _on_connect(self, _client: Any, _user: Any, flags: Any, code: Any, _more: Any) -> None:
-        self.resumed = flags.session_present
+    def _on_connect(self, _client: Any, _user: Any, flags: Any, code: Any, offer: Any) -> None:
+        self.resumed, broker = flags.session_present, self._broker
+        self.limits = Limits(
+            broker.retain_available and bool(getattr(offer, "RetainAvailable", True)),
+            min(broker.max_qos, getattr(offer, "MaximumQoS", 1)),
+            getattr(offer, "MaximumPacketSize", self.limits.packet_bytes),
+            bool(getattr(offer, "SubscriptionIdentifierAvailable", broker.version == "5")),
+        )
         self._on_reply(0, [code])
 
+    def _on_subscribed(self, _client: Any, _user: Any, number: int, codes: Any, _more: Any) -> None:
+        self.origins.note_subscribed(self._subscription_id)
+        self._on_reply(number, codes)
+
+    def _on_pong(self) -> None:
+        self._pongs += 1
+        self._changed.set()
+
     def _on_message(self, _client: Any, _user: Any, message: paho.MQTTMessage) -> None:
+        if self._trial:
+            return
         try:
             topic = message.topic
         except UnicodeDecodeError:
             topic = ""  # brokers must refuse it; it matches no mapping of a named topic
+        payload, dup = bytes(message.payload), bool(message.dup)
         packet_id = message.mid if message.qos else 0
-        flags = bool(message.dup), bool(message.retain)
-        self._inbox.append(Message(topic, bytes(message.payload), packet_id, *flags))
-        self._inbox_bytes += len(topic) + len(message.payload)
+        is_replayed = self.origins.is_replayed(retain=bool(message.retain), dup=dup)
+        is_copy = self.origins.is_copy(topic, payload, self._client.subscription_ids)
+        self._inbox.append(Message(topic, payload, packet_id, dup, is_replayed, is_copy))
+        self._inbox_bytes += len(topic) + len(payload)
+        self.received += 1
+        self._peak = max(self._peak, self.received - self._acknowledged)
         self._changed.set()
 
     def _on_reply(self, packet_id: int, codes: Sequence[Any]) -> None:
@@ -256,93 +374,27 @@ class Session:
     async def _reply(self, packet_id: int | None, action: str) -> int:
         """Returns the broker's reason code for a packet; BROKER_REFUSED if it is a refusal."""
         self._replies.setdefault(packet_id, None)
-        self._watch_socket()
-        try:
-            async with asyncio.timeout(_ANSWER_SECONDS):
-                await self._until(lambda: self._replies[packet_id] is not None)
-        except TimeoutError:
-            detail = f"{self._broker.address}: no answer to {action}"
-            raise LedgerError(Code.BROKER_UNREACHABLE, detail) from None
+        await self._answer(lambda: self._replies[packet_id] is not None, action)
         code = next(iter(self._replies.pop(packet_id) or ()), None)
         if code is not None and code.is_failure:
             raise LedgerError(Code.BROKER_REFUSED, f"{action}: {code}")
         return 0 if code is None else int(code.value)
 
+    async def _answer(self, has_come: Callable[[], bool], action: str) -> None:
+        self._watch_socket()
+        try:
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                await self._until(has_come)
+        except TimeoutError:
+            detail = f"{self._broker.address}: no answer to {action}"
+            raise LedgerError(Code.BROKER_UNREACHABLE, detail) from None
+
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
-            if self._failure is not None:
-                raise LedgerError(self._failure.code, self._failure.detail)
+            self._require_open()
             self._changed.clear()
             await self._changed.wait()
 
-
-class _Client(paho.Client):
-    def _handle_publish(self) -> MQTTErrorCode:
-        """Removes a message's MQTT 5 properties, which the connector does not use, unread.
-
-        Brokers pass on some that paho refuses by disconnecting. The message would come first in
-        every later connection too, so any publisher could stop all readings for good.
-        """
-        packet, qos = self._in_packet["packet"], self._in_packet["command"] >> 1 & 3
-        if qos > 1:  # more than was subscribed to; paho would keep such messages in memory
-            return MQTTErrorCode.MQTT_ERR_PROTOCOL
-        if self.protocol == paho.MQTTv5:
-            start = 2 + int.from_bytes(packet[:2]) + 2 * qos  # after the topic and the packet id
-            length, width = VariableByteIntegers.decode(packet[start : start + 4])  # type: ignore[no-untyped-call]
-            packet[start : start + width + length] = b"\0"
-        return super()._handle_publish()
-
-
-def _client(broker: BrokerSection, *, trial: bool) -> paho.Client:
-    """Reads the files anew, so that a renewed certificate or password needs no restart."""
-    is_5 = broker.version == "5"
-    client = _Client(
-        CallbackAPIVersion.VERSION2,
-        f"{broker.client_id}-check" if trial else broker.client_id,
-        clean_session=None if is_5 else trial,
-        protocol=paho.MQTTv5 if is_5 else paho.MQTTv311,
-        reconnect_on_failure=False,
-        manual_ack=True,
-    )
-    if broker.username:
-        file = broker.password_file
-        password = read_file(file, Code.CONFIG_INVALID).decode(errors="replace") if file else None
-        client.username_pw_set(broker.username, password and password.rstrip("\r\n"))
-    if broker.tls:
-        client.tls_set_context(_tls_context(broker))
-    return client
-
-
-class _TlsSocket(ssl.SSLSocket):
-    def do_handshake(self, block: bool = False) -> None:
-        """Closes the socket after a failure, which paho leaves to the garbage collector."""
-        try:
-            super().do_handshake(block)
-        except OSError:
-            self.close()
-            raise
-
-
-def _tls_context(broker: BrokerSection) -> ssl.SSLContext:
-    file = broker.ca_file
-    try:
-        context = ssl.create_default_context(cafile=file)
-        context.sslsocket_class = _TlsSocket
-        if (file := broker.certificate) is not None:
-            context.load_cert_chain(file, broker.key, password="")  # never prompts
-            # A broker may close the connection without saying that this is why.
-            until = x509.load_pem_x509_certificate(file.read_bytes()).not_valid_after_utc
-            if until < datetime.now(UTC):
-                detail = f"the connector's certificate {file} expired on {until:%Y-%m-%d}"
-                raise LedgerError(Code.BROKER_TLS_FAILED, detail)
-    except (OSError, ValueError) as error:
-        files = f"{file} or {broker.key}" if broker.key and file == broker.certificate else file
-        raise LedgerError(Code.CONFIG_INVALID, f"{files}: {error}") from error
-    return context
-
-
-def _properties(packet_type: int, **values: int) -> Properties:
-    properties = Properties(packet_type)  # type: ignore[no-untyped-call]
-    for name, value in values.items():
-        setattr(properties, name, value)
-    return properties
+    def _require_open(self) -> None:
+        if self._failure is not None:
+            raise LedgerError(self._failure.code, self._failure.detail)

@@ -1,8 +1,11 @@
 """The settings of the MQTT connector: one TOML file, checked before anything is opened."""
 
+import re
+from datetime import UTC, datetime, tzinfo
 from itertools import combinations
 from pathlib import Path
 from typing import Annotated, Literal, Self
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import AfterValidator, Field, PlainValidator, ValidationInfo, model_validator
 
@@ -36,6 +39,19 @@ def _json_path(text: str) -> str:
     if text.startswith(("$.", "$[")):
         raise ValueError("this is not JSONPath: write it like data.values.0")
     return text
+
+
+def _zone(name: object) -> tzinfo | None:
+    if name == "UTC":
+        return UTC
+    if isinstance(name, str) and re.fullmatch(r"[+-][01][0-9]:[0-5][0-9]", name):
+        return datetime.strptime(name, "%z").tzinfo
+    try:
+        return ZoneInfo(str(name))
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise ValueError(
+            f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
+        ) from None
 
 
 def _of_one_twin(pattern: Pattern) -> Pattern:
@@ -73,6 +89,9 @@ class BrokerSection(Section):
     password_file: File | None = None
     subscribe: tuple[Topic, ...] = ()
     """Further topics to listen to, so that those without a mapping are reported."""
+    retain_available: bool = True
+    max_qos: Literal[0, 1] = 1
+    """What the broker takes from a publisher. Only with MQTT 5 does it say so itself."""
 
     @model_validator(mode="after")
     def _check(self) -> Self:
@@ -106,11 +125,18 @@ class ReadingMapping(Section):
     twin: str
     series: str | None = None
     property: str | None = None
+    each_at: JsonPath | None = None
+    """A list of readings, within each of which the other paths begin."""
     value_at: JsonPath | None = None
+    optional: bool = False
+    """Whether a message may lack the value."""
+    text: bool = False
+    """Whether a value that looks like a number stays a text, as it is written."""
     numeric: bool = False
     """Whether the value must be a number, which may stand in quotes."""
     time_at: JsonPath | None = None
     time_unit: Literal["s", "ms", "us", "ns"] | None = None
+    time_zone: Annotated[tzinfo | None, PlainValidator(_zone)] = None
     unit: Annotated[str, AfterValidator(unit_named)] | None = None
     unit_at: JsonPath | None = None
 
@@ -120,6 +146,10 @@ class ReadingMapping(Section):
             raise ValueError("name either a series or a property")
         if self.unit and self.unit_at:
             raise ValueError("give either unit or unit_at")
+        if self.text and self.numeric:
+            raise ValueError("give either text or numeric")
+        if self.time_zone and (self.time_unit or not self.time_at):
+            raise ValueError("time_zone needs time_at, and no time_unit: a number is always UTC")
         if (self.time_at or self.unit_at) and not self.value_at:
             raise ValueError("time_at and unit_at need value_at")
         name = self.series or self.property or ""

@@ -88,7 +88,8 @@ CONNECTORS: dict[Code, Entry] = {
     Code.BROKER_REFUSED: Entry(
         "The MQTT broker refuses the connector",
         "Check the username, the password and the broker's access rules; for a broker without "
-        "MQTT 5, set broker.version. The connector tries again whenever it connects.",
+        "MQTT 5, set broker.version. The connector tries a subscription again whenever it "
+        "connects, and a message after a pause.",
         DENIED,
     ),
     Code.BROKER_TLS_FAILED: Entry(
@@ -112,7 +113,8 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.PAYLOAD_UNREADABLE: Entry(
         "The message cannot be read, and is dropped",
-        "Correct the device, or the topic's value_at, time_at, time_unit or unit_at.",
+        "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If "
+        "the device sends only what has changed, set optional = true.",
         INVALID,
     ),
     Code.QOS_TOO_LOW: Entry(
@@ -137,5 +139,45 @@ CONNECTORS: dict[Code, Entry] = {
         "Correct the device's unit, or the connector's. If the model is wrong, migrate the twin "
         "and retry the rejected readings.",
         INVALID,
+    ),
+    Code.BROKER_LIMITED: Entry(
+        "The MQTT broker lacks a feature that publishing relies on",
+        "Turn it on at the broker. To do without it, set broker.retain_available = false or "
+        "broker.max_qos = 0; a device that is away then misses states or commands.",
+        STATE,
+    ),
+    Code.PUBLISH_REFUSED: Entry(
+        "The MQTT broker does not take a state or a command",
+        "Check the broker's log, its limit on the size of messages and its access rules, and run "
+        "the connector with --check. The message is tried again later, and the others go on.",
+        DENIED,
+    ),
+    Code.MESSAGES_DOUBLED: Entry(
+        "While a filter was replaced, equal messages arrived that may be copies of each other",
+        "Those without a time may be recorded twice. Use MQTT 5, which tells copies apart, or "
+        "have the devices send times.",
+        STATE,
+    ),
+    Code.FILTER_SILENT: Entry(
+        "No message has ever arrived for this subscription",
+        "If devices publish there, check the topic's spelling and the broker's access rules: a "
+        "broker may accept a subscription and withhold its messages.",
+        STATE,
+    ),
+    Code.TIME_ZONE_MISSING: Entry(
+        "A time names no zone, and is recorded as UTC",
+        "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC.",
+        STATE,
+    ),
+    Code.TIME_AMBIGUOUS: Entry(
+        "A local time falls into a change of the clocks, and may be recorded an hour off",
+        "Have the device send UTC, or its offset with each time.",
+        STATE,
+    ),
+    Code.NUMBER_AMBIGUOUS: Entry(
+        "A payload looks like a code, and is read as a number",
+        "Set the topic's text = true to keep it as it is written, or numeric = true if it is a "
+        "number.",
+        STATE,
     ),
 }

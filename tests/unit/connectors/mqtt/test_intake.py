@@ -66,6 +66,21 @@ def test_a_reused_packet_id_is_a_new_reading_unless_the_broker_says_otherwise() 
     assert len({each.time for each in readings}) == 3
 
 
+@pytest.mark.parametrize(("is_confirmed", "count"), [(False, 1), (True, 2)])
+def test_without_dup_a_message_is_a_repeat_only_if_its_acknowledgement_may_be_lost(
+    is_confirmed: bool, count: int
+) -> None:
+    message = Message("bare/t", b"1", 7)
+    outbox: Any = stored(message)
+    if is_confirmed:
+        outbox.marks["mqtt/confirmed"] = outbox.marks["mqtt/count"]
+    broker = SETTINGS.broker.model_copy(update={"version": "3.1.1"})
+    session = Mock(receive=AsyncMock(side_effect=[[message], EOFError]), resumed=True)
+    with pytest.raises(EOFError):
+        asyncio.run(Intake(SETTINGS.model_copy(update={"broker": broker}), outbox).run(session))
+    assert len(outbox.readings) == count
+
+
 def test_a_broker_may_leave_more_unacknowledged_than_it_was_told() -> None:
     messages = [Message("bare/t", b"1", 1 + each, redelivered=True) for each in range(3 * WINDOW)]
     assert len(stored(*messages, after=stored(*messages)).readings) == len(messages)
@@ -78,7 +93,7 @@ def test_an_equal_message_is_new_once_the_packet_ids_have_come_round(monkeypatch
 
 
 def test_a_missing_value_does_not_cost_the_other_of_its_message() -> None:
-    outbox = stored(Message("two", b'{"b": 2, "t": "2026-01-01"}', 1))
+    outbox = stored(Message("two", b'{"b": 2, "t": "2026-01-01T00:00Z"}', 1))
     assert [each.name for each in outbox.readings] == ["b"]
     assert [each.code for each in outbox.reports] == [Code.PAYLOAD_UNREADABLE]
 
@@ -92,7 +107,7 @@ def test_endless_strange_topics_are_escaped_and_hide_no_other_problem() -> None:
 
 
 def test_a_clock_that_jumps_back_is_reported_once_and_loses_nothing() -> None:
-    times = ["2026-01-01T12:00", "2026-01-01T11:00", "1970-01-01T00:01"]
+    times = ["2026-01-01T12:00Z", "2026-01-01T11:00Z", "1970-01-01T00:01Z"]
     payloads = [json.dumps({"a": 1, "b": 2, "t": each}).encode() for each in times]
     outbox = stored(*(Message("two", each, 1) for each in payloads))
     assert len(outbox.readings) == 6
