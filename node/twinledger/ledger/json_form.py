@@ -28,6 +28,7 @@ from twinledger.ledger.canonical import INT_MAX, INT_MIN, MAX_DEPTH, CanonicalVa
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.wire import is_repeated
 
 M = TypeVar("M", bound=Message)
 
@@ -137,7 +138,7 @@ def _message_to_json(message: Message) -> Any:
         return value_to_json(values.from_wire(value, _ANY_DEPTH))
     fields: dict[str, Any] = {
         _name(field): [_field_to_json(field, item) for item in content]
-        if field.is_repeated
+        if is_repeated(field)
         else _field_to_json(field, content)
         for field, content in message.ListFields()
     }
@@ -287,20 +288,20 @@ def _fill(message: Message, content: Any, path: str, depth_left: int) -> None:
 
 def _set_field(message: Message, field: Any, content: Any, path: str, depth_left: int) -> None:
     nested = field.message_type
-    if content is None and (field.is_repeated or nested is None or nested.full_name != _VALUE):
+    if content is None and (is_repeated(field) or nested is None or nested.full_name != _VALUE):
         return  # null means absent, except where it is a typed value
     if field.containing_oneof and (other := message.WhichOneof(field.containing_oneof.name)):
         refuse(path, f"cannot be combined with {_name(message.DESCRIPTOR.fields_by_name[other])}")
     target = getattr(message, field.name)
-    if field.is_repeated and not isinstance(content, list):
+    if is_repeated(field) and not isinstance(content, list):
         refuse(path, "expected a list")
-    for index, item in enumerate(content if field.is_repeated else [content]):
-        item_path = f"{path}[{index}]" if field.is_repeated else path
+    for index, item in enumerate(content if is_repeated(field) else [content]):
+        item_path = f"{path}[{index}]" if is_repeated(field) else path
         if nested is not None:
-            _fill(target.add() if field.is_repeated else target, item, item_path, depth_left)
+            _fill(target.add() if is_repeated(field) else target, item, item_path, depth_left)
             continue
         try:
-            if field.is_repeated:
+            if is_repeated(field):
                 target.append(_scalar(field, item, item_path))
             else:
                 setattr(message, field.name, _scalar(field, item, item_path))

@@ -46,3 +46,9 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
 def optional(message: Any, field: str) -> Any:
     """Returns an optional field of a message, or None if it is absent."""
     return getattr(message, field) if message.HasField(field) else None
+
+
+def is_repeated(field: Any) -> bool:
+    """Returns whether a field is repeated. protobuf 5 has only `label`, and 7 lacks it."""
+    repeated = getattr(field, "is_repeated", None)
+    return bool(field.label == field.LABEL_REPEATED if repeated is None else repeated)

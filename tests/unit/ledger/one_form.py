@@ -15,6 +15,7 @@ from tests.unit.ledger.mutations import FIXED64, SIZED, VARINT, varint
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.wire import is_repeated
 
 NUMBERS: dict[int, Callable[[int], bool]] = {
     FieldDescriptor.TYPE_BOOL: lambda number: number < 2,
@@ -42,7 +43,7 @@ def check_message(message: Descriptor, raw: bytes) -> None:
         head, at = shortest(raw, at)
         field = message.fields_by_number[head >> 3] if head >> 3 in known(message) else None
         assert field is not None
-        repeated = field.is_repeated
+        repeated = is_repeated(field)
         packed = repeated and field.type in (*NUMBERS, FieldDescriptor.TYPE_DOUBLE)
         assert field.number > before or (repeated and not packed and field.number == before)
         before = field.number

@@ -17,6 +17,7 @@ from tests.unit.ledger.refusals import refused
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.wire import is_repeated
 from twinledger.v1 import access_pb2, operation_pb2, transaction_pb2
 
 MODULES = [
@@ -50,8 +51,8 @@ def fill(message: Any, choice: int) -> None:
         if field.message_type == message.DESCRIPTOR:  # an expression's arguments
             target.add(call="now")
         elif field.message_type:
-            fill(target.add() if field.is_repeated else target, choice)
-        elif field.is_repeated:
+            fill(target.add() if is_repeated(field) else target, choice)
+        elif is_repeated(field):
             target.append(SAMPLES.get(field.type, 1))
         else:
             setattr(message, field.name, SAMPLES.get(field.type, 1))

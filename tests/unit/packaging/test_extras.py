@@ -1,11 +1,13 @@
 """The extras name the libraries that are imported, in releases that were tested."""
 
 import ast
+import re
 import sys
 import tomllib
 from importlib.metadata import version
 from pathlib import Path
 
+import pytest
 from packaging.requirements import Requirement
 from packaging.version import Version
 
@@ -31,10 +33,32 @@ def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None
     assert libraries - OF_BASE_AND_CLIENT == {name.replace("-", "_") for name in MIRROR}
 
 
-def test_no_other_minor_version_of_nicegui_is_allowed_than_the_tested_one() -> None:
-    tested = Version(version("nicegui"))
+@pytest.mark.parametrize(("extra", "name"), [("mirror", "nicegui"), ("node", "grpcio")])
+def test_a_library_whose_internals_are_used_has_only_the_tested_minor_version(
+    extra: str, name: str
+) -> None:
+    libraries = map(Requirement, PROJECT["optional-dependencies"][extra])
+    (allowed,) = (each.specifier for each in libraries if each.name == name)
+    tested = Version(version(name))
     near = [f"{tested.major}.{tested.minor + step}" for step in (0, 1)]
-    assert list(MIRROR["nicegui"].specifier.filter([f"{tested.major - 1}.99", *near])) == near[:1]
+    assert list(allowed.filter([f"{tested.major - 1}.99", *near])) == near[:1]
+
+
+def test_the_sdk_allows_the_oldest_libraries_that_its_stubs_accept() -> None:
+    declared = (*PROJECT["dependencies"], *PROJECT["optional-dependencies"]["client"])
+    allowed = {each.name: each.specifier for each in map(Requirement, declared)}
+    stubs = ROOT / "proto" / "twinledger" / "v1"
+    (protobuf,) = re.findall(r"Python Version: (\S+)", (stubs / "operation_pb2.py").read_text())
+    (grpcio,) = re.findall(
+        r"GENERATED_VERSION = '(.+)'", (stubs / "ledger_service_pb2_grpc.py").read_text()
+    )
+    assert protobuf in allowed["protobuf"]
+    assert grpcio in allowed["grpcio"]
+
+
+def test_no_module_reads_an_attribute_that_the_oldest_protobuf_lacks() -> None:
+    files = (ROOT / "node" / "twinledger").rglob("*.py")
+    assert [file for file in files if re.search(r"\.is_repeated\b", file.read_text())] == []
 
 
 def test_the_servers_accept_no_older_minor_version_of_a_library_than_the_tested_one() -> None:

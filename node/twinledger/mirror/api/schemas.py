@@ -23,6 +23,7 @@ from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError, invariant
+from twinledger.ledger.wire import is_repeated
 from twinledger.mirror.reading.answers import Page
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.range_totals import Totals
@@ -183,7 +184,7 @@ def _field(field: Any) -> Schema:
         item = {"anyOf": [{"type": "string", "enum": names}, {"type": "integer"}]}
     else:
         item = schema_of(_MESSAGE_SCALARS.get(field.type, int))
-    return {"type": "array", "items": item} if field.is_repeated else item
+    return {"type": "array", "items": item} if is_repeated(field) else item
 
 
 def _operation(descriptor: Any) -> Schema:

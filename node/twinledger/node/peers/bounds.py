@@ -28,6 +28,7 @@ from twinledger.ledger.heads.cosignature import MAX_TIMESTAMP_S
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.trees.history_proof import MAX_HASHES
+from twinledger.ledger.wire import is_repeated
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
 from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX
@@ -203,11 +204,11 @@ class _Rules:
             for field in kind.fields
             if (bound := _bound(field)) is not None
         ]
-        single = [field for field in kind.fields if field.message_type and not field.is_repeated]
+        single = [field for field in kind.fields if field.message_type and not is_repeated(field)]
         return cls(
             kind.name,
-            tuple([each for field, each in bounded if not field.is_repeated]),
-            tuple([each for field, each in bounded if field.is_repeated]),
+            tuple([each for field, each in bounded if not is_repeated(field)]),
+            tuple([each for field, each in bounded if is_repeated(field)]),
             {f.name: cls.of(f.message_type) for f in kind.fields if f.message_type},
             tuple([field.name for field in single if field.containing_oneof is None]),
             tuple([group.name for group in kind.oneofs]),
@@ -252,9 +253,9 @@ def _bound(field: FieldDescriptor) -> Bound | None:
     name = f"{message}.{own}"
     if name in BOUNDS:
         return BOUNDS[name]
-    numbers = field.type in _SIZES and _SIZES[field.type] is int and not field.is_repeated
+    numbers = field.type in _SIZES and _SIZES[field.type] is int and not is_repeated(field)
     invariant(
-        numbers or not (field.type in _SIZES or field.is_repeated),
+        numbers or not (field.type in _SIZES or is_repeated(field)),
         f"{name} is not in peers/bounds.py: say what it may hold",
     )
     return _NUMBER if numbers else None

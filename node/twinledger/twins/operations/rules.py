@@ -15,6 +15,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.wire import is_repeated
 from twinledger.twins.change import encoded_origin
 from twinledger.twins.models import load_model
 from twinledger.twins.rules import records
@@ -46,7 +47,7 @@ def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
 def _messages_in(message: Message) -> Iterator[Message]:
     for field, value in message.ListFields():
         if field.message_type is not None:
-            yield from value if field.is_repeated else (value,)
+            yield from value if is_repeated(field) else (value,)
 
 
 def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -> Event:

@@ -66,6 +66,7 @@ def test_a_file_without_samples_is_refused(tmp_path: Path) -> None:
         [0.1 + 0.2, -0.0, 1e200, 5e-324, 5.0, 5, "off"],
         [-(2**63), 2**63 - 1, 0],
         ["on", "true", "nan", "13", "", " a", 'a,"b"\n', "=1+1", "\x1b[0m", "é", "Infinity"],
+        ["a;=6*7;", ["a; @b", "\\;-1", "a;b"], {";+": "\t=1\n=1"}],
         [True, None, b"\0", Timestamp(1), [1, 2.0], {"a": {"$b": "c"}}],
     ],
 )
@@ -73,5 +74,6 @@ def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValu
     times = [EIGHT_US + 1, *range(len(values) - 1)]
     lines = [*sample_lines(Samples(times, values))]
     assert all(line.isascii() and line.isprintable() and ",=" not in line for line in lines)
+    assert not any(cell.lstrip()[0] in "=+-@" for line in lines for cell in line.split(";"))
     samples = read(tmp_path, "\n".join(lines))
     assert (samples.times_us, repr(samples.values)) == (times, repr(values))

@@ -73,7 +73,7 @@ async def test_a_silent_stream_ends_at_both_ends(monkeypatch: pytest.MonkeyPatch
     listener = await asyncio.start_server(proxy.accept, HOST, front)
     try:
         async with channels.open_channel(f"{HOST}:{front}", None) as channel:
-            call = channel.unary_stream("/Test/Watch")(b"", wait_for_ready=True)
+            call = channel.unary_stream("/Test/Watch", None, None)(b"", wait_for_ready=True)
             await call.read()
             proxy.is_silent = True
             async with asyncio.timeout(WITHIN_S):
