@@ -30,7 +30,7 @@ def as_utf8(raw: bytes) -> bytes:
 
 def plain_text(raw: bytes) -> bytes:
     """Returns a text as `as_utf8` does, with LF as line end and no blank line at its end."""
-    text = re.sub(rb"\r\r?\n?", b"\n", as_utf8(raw))
+    text = re.sub(rb"\r\r\n|\r\n?", b"\n", as_utf8(raw))
     end = text.find(b"\n", len(text.rstrip()))
     return (text if end < 0 else text[:end]) + b"\n"
 
@@ -38,17 +38,18 @@ def plain_text(raw: bytes) -> bytes:
 def as_signed(raw: bytes, parse: Callable[[bytes], object]) -> bytes:
     """Returns the bytes of a genesis, join, statement or recovery file as they were signed.
 
-    That is its plain text, unless its body had other line ends when it was signed. The first form
-    that `parse` accepts is taken.
+    That is its plain text without spaces at the ends of lines, as twinledger writes it. But a body
+    may have been signed as an editor left it, so the first form that `parse` accepts is taken.
     """
-    plain = plain_text(raw)
+    plain = b"\n".join(line.rstrip() for line in plain_text(raw).split(b"\n"))
     body, separator, signatures = plain.partition(_SIGNATURES)
     if not separator:
         return plain
-    bodies = [body, body.replace(b"\n", b"\r\n") + b"\r"]
-    untouched, is_unconverted, _ = as_utf8(raw).partition(_SIGNATURES)
-    if is_unconverted:
-        bodies.insert(0, untouched)
+    with_crlf = body.replace(b"\n", b"\r\n") + b"\r"
+    untouched = as_utf8(raw).partition(_SIGNATURES)[0]
+    # Not every `parse` checks signatures. CRLF in the body alone cannot be the work of a mail.
+    bodies = [with_crlf] if untouched == with_crlf else []
+    bodies += [body, with_crlf, untouched]
     candidates = (each + separator + signatures for each in dict.fromkeys(bodies))
     return _first_valid(candidates, parse) or plain
 

@@ -38,6 +38,12 @@ OF_ANY_FILE: dict[str, Form] = {
     "all at once": lambda raw: codecs.BOM_UTF8 + crlf(raw + b"\n\n"),
 }
 OF_TEXTS = OF_ANY_FILE | {"utf-16": lambda raw: crlf(raw).decode().encode("utf-16")}
+OF_SIGNED_FILES = OF_TEXTS | {
+    "cr": lambda raw: raw.replace(b"\n", b"\r"),
+    "mixed": lambda raw: raw.replace(b"\n", b"\r\n", 3),
+    "spaces": lambda raw: raw.replace(b"\n", b" \n"),
+}
+signed_files = pytest.mark.parametrize("form", OF_SIGNED_FILES.values(), ids=OF_SIGNED_FILES)
 any_file = pytest.mark.parametrize("form", OF_ANY_FILE.values(), ids=OF_ANY_FILE)
 texts = pytest.mark.parametrize("form", OF_TEXTS.values(), ids=OF_TEXTS)
 
@@ -88,7 +94,7 @@ def test_settings_and_the_members_that_are_shut_out(form: Form, tmp_path: Path) 
     assert shutting_out.read(tmp_path) == {"maker"}
 
 
-@texts
+@signed_files
 def test_a_mailed_genesis_keeps_its_chain_id_and_a_node_gets_the_signed_bytes(
     run: Run, tmp_path: Path, form: Form
 ) -> None:
@@ -121,7 +127,7 @@ def test_a_genesis_that_was_signed_with_crlf_keeps_its_chain_id(run: Run, tmp_pa
         assert json_of(run, "genesis", "show", "g.json")["chain_id"] == genesis.chain_id.hex()
 
 
-@texts
+@signed_files
 def test_a_recovery_and_a_statement(run: Run, form: Form) -> None:
     recovery = until_the_second_change().recover()
     show = ("consortium", "recover", "show")
