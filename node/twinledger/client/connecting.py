@@ -184,8 +184,9 @@ class _Connector:
             response = await self._check_chain(deadline)
             self._begin(response.chain_id)
             # Without TLS, an address is only as trustworthy as the node that reported it.
+            nodes = Consortium.decode(response.record).nodes
+            session.owners = {node.client_address: member for member, node in nodes}
             if self._discover:
-                nodes = Consortium.decode(response.record).nodes
                 session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
         else:
             self._begin(session.chain_id)

@@ -148,7 +148,8 @@ class Ledger:
         block, and the receipt is proven. Otherwise the receipt is only the node's claim.
 
         Raises:
-            Rejected: the transaction is in a block, but had no effect.
+            Rejected: the transaction is in a block, but had no effect; or it is kept out of
+                blocks, because it has a plain value for a private path.
             Expired: it is in no block, and the ledger's time has passed its expiry.
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
             LedgerError: it was refused, and no node has accepted it.

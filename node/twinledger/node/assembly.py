@@ -41,6 +41,7 @@ from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.reconfiguration import ConfigurationCheck, Reconfigurer
 from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
+from twinledger.node.ordering.screening import Screening
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import usable_certificates
@@ -109,6 +110,7 @@ class Parts:
         limits = resources.configuration.pool
         self.pool = Pool(limits.max_transactions, limits.max_bytes)
         self.preparation = Preparation(threads.checks, resources.limits, folder.chain_id)
+        self.screening = self._build_screening()
         self.proposer = self._build_proposer()
         self.submission = self._build_submission(parent)
         self.applier = self._build_applier(parent, protocol_versions)
@@ -239,12 +241,23 @@ class Parts:
             self.feed.certify(opening - 1)  # by the witnesses of the previous epoch
         return heads
 
+    def _build_screening(self) -> Screening:
+        return Screening(
+            chain=self._resources.stores.chain,
+            pool=self.pool,
+            preparation=self.preparation,
+            feed=self.feed,
+            replica=self.replica,
+            reads=self.reads,
+        )
+
     def _build_proposer(self) -> Proposer:
         return Proposer(
             pool=self.pool,
             replica=self.replica,
             limits=self._resources.limits,
             feed=self.feed,
+            screening=self.screening,
             recheck_refused=self._leader_refused,
         )
 
@@ -255,6 +268,7 @@ class Parts:
             preparation=self.preparation,
             feed=self.feed,
             proposer=self.proposer,
+            screening=self.screening,
             limits=self._resources.limits,
             block_time_us=parent.time_us,
             refusing=self._refusal,

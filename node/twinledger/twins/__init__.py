@@ -9,8 +9,9 @@ consortium's too), ``access_rules``, ``policy`` and ``access`` (access control),
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
 doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (their sums),
 ``commands`` (requests to devices), ``content/`` (private properties and files), ``models/`` (the
-types of twins), ``operations/``, ``visibility`` (what one identity may read), ``rules/`` (rules
-that act by themselves) and ``effects`` (the operations that those generate).
+types of twins), ``operations/``, ``visibility`` (what one identity may read), ``exposure`` (plain
+values that are meant for private paths), ``rules/`` (rules that act by themselves) and ``effects``
+(the operations that those generate).
 """
 
 import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

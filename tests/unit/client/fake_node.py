@@ -33,6 +33,7 @@ from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,
     ledger_service_pb2,
+    operation_pb2,
     operator_service_pb2,
     transaction_pb2,
     twin_service_pb2,
@@ -113,6 +114,8 @@ class FakeLedger:
     """What Prove answers, in order."""
     evidence: list[ledger_service_pb2.Evidence] = field(default_factory=list)
     questions: list[ledger_service_pb2.ProveRequest] = field(default_factory=list)
+    private: set[str] = field(default_factory=set)
+    """The paths that are private in every twin."""
     changed: threading.Condition = field(default_factory=threading.Condition)
 
     @property
@@ -208,6 +211,7 @@ class FakeNode(
         self.messages: list[int] = []
         """How many transactions each message of a SubmitStream carried."""
         self.reads: list[Any] = []
+        self.simulated: list[pb.SimulateRequest] = []
         self.identities: list[consortium_service_pb2.IdentityRecord] = []
         self.proposals: list[consortium_service_pb2.ProposalRecord] = []
         self.draining = False
@@ -314,7 +318,15 @@ class FakeNode(
         return pb.SubmitResult(sequence=sequence, status=known)
 
     def Simulate(self, request: Any, context: Any) -> Any:
-        raise NotImplementedError  # it needs real execution
+        """Answers only the question for private paths; all else needs real execution."""
+        self.enter(context)
+        self.simulated.append(request)
+        for index, raw in enumerate(request.operations):
+            for change in operation_pb2.Operation.FromString(raw).update_twin.changes:
+                if change.path in self.ledger.private:
+                    receipt = block_pb2.Receipt(code="PROPERTY_IS_PRIVATE", failed_operation=index)
+                    return pb.SimulateResponse(receipt=receipt)
+        return pb.SimulateResponse(receipt=block_pb2.Receipt(code="VERSION_MISMATCH"))
 
     def ListEvidence(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)

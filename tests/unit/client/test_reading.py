@@ -48,7 +48,7 @@ async def test_a_history_waits_for_a_node_that_lags(nodes: Nodes, identity: Iden
 
 @looped
 async def test_no_read_goes_behind_a_write_while_nobody_leads(
-    nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The others have the block, and cannot know yet that it is committed."""
 
@@ -59,6 +59,7 @@ async def test_no_read_goes_behind_a_write_while_nobody_leads(
     monkeypatch.setattr(session, "_CATCH_UP_SECONDS", 0.05)
     first, *others = nodes(3)
     addresses = [node.address for node in (first, *others)]
+    identity = Identity.generate(f"member-{first.name}/gateway")
     async with connect(addresses, insecure=True, verify=False, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 13.0})
         first.stop()

@@ -1,6 +1,7 @@
 """A node in a test's hand: it follows a leader, and leads when the test says so."""
 
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 from typing import Any
 
 from tests.unit.consensus.cluster import quorum_proof
@@ -71,11 +72,13 @@ class Led:
             limits=Limits,
             callbacks=replica_callbacks(leadership_changed=self._leadership_changed),
         )
+        self.screening: Any = SimpleNamespace(holds_pool=False)
         self.proposer = Proposer(
             pool=self.pool,
             replica=self.replica,
             limits=Limits,
             feed=self.feed,
+            screening=self.screening,
             recheck_refused=settle_nothing,
         )
 

@@ -20,6 +20,7 @@ from twinledger.client.connection.failures import (
     NOT_STORED,
     REFUSED_FOR_NOW,
     RETRYABLE,
+    KeptOut,
     NoEffect,
     NotAccepted,
     NotReached,
@@ -159,6 +160,8 @@ class Refusals:
             LedgerError: the failure, if retrying cannot help and enough members gave the same
                 refusal.
         """
+        if isinstance(failure, KeptOut) and failure.is_final:
+            raise failure
         if failure.code in RETRYABLE:
             self._undecided.add(node.address)
         if failure.code in REFUSED_FOR_NOW:

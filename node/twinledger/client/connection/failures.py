@@ -8,6 +8,7 @@
     |-- Unconfirmed          too few nodes refused, and the others were busy
     |-- NoEffect             the transaction has no effect and never will
     |   |-- Rejected         it is in a block, without effect; carries the receipt
+    |   |   `-- KeptOut      it would be rejected, and is in no block: that would publish a value
     |   `-- Expired          the ledger's time has passed its expiry, and it is in no block
     `-- OutcomeUnknown       a node may have the transaction (in ``sending.transactions``)
 """
@@ -16,7 +17,7 @@ import asyncio
 import re
 from collections.abc import Coroutine, Iterable
 from contextlib import suppress
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, Self, TypeVar, cast
 
 import grpc
 import grpc.aio
@@ -26,7 +27,9 @@ from google.rpc import error_details_pb2, status_pb2
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
+from twinledger.twins.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
 
 Answer = TypeVar("Answer")
@@ -140,13 +143,34 @@ class Expired(NoEffect):
 class Rejected(NoEffect):
     """The transaction is in a block, but had no effect.
 
+    One with a plain value for a private path is rejected before that, and is in no block.
+
     Attributes:
-        receipt: Its position in the chain, and the operation that failed.
+        receipt: Its position in the chain, and the operation that failed. Height 0 means no block.
     """
 
     def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
         super().__init__(code, detail)
         self.receipt = receipt
+
+
+class KeptOut(Rejected):
+    """The transaction would be rejected, and has a plain value for a private path.
+
+    Attributes:
+        is_final: Whether the own member's node says so, which spares other members the question.
+    """
+
+    is_final = False
+
+    @classmethod
+    def of(cls, refusal: LedgerError, transaction_id: bytes, *, is_final: bool = False) -> Self:
+        """Returns the rejection for a refusal of ``exposure.kept_out``."""
+        reasons = refusal.code.value, kept_out_operation(refusal), refusal.detail
+        receipt = TransactionReceipt(transaction_id, 0, 0, Outcome.REJECTED, (), 0, *reasons)
+        rejection = cls(refusal.code, refusal.detail, receipt)
+        rejection.is_final = is_final
+        return rejection
 
 
 class FinalStatus:

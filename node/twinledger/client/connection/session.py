@@ -10,10 +10,12 @@ from twinledger.client.connection.all_members import confirmed_height
 from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadline
 from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
+from twinledger.client.connection.public_paths import PublicPaths
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.v1 import ledger_service_pb2
@@ -102,6 +104,8 @@ class Session:
         time: The ledger's time, by which transactions expire.
         limits: Those at the newest certified head or, without one, as a node reports them.
         streams: The streams that its concurrent submissions share.
+        public_paths: The paths whose plain values any node may get.
+        owners: The member at each address, for nodes whose ids it does not know.
     """
 
     nodes: Nodes
@@ -113,6 +117,13 @@ class Session:
     time: LedgerTime = field(default_factory=LedgerTime)
     limits: Limits = DEFAULT_LIMITS
     streams: SharedStreams = field(default_factory=SharedStreams)
+    public_paths: PublicPaths = field(default_factory=PublicPaths)
+    owners: dict[str, str] = field(default_factory=dict)
+
+    def is_own(self, endpoint: Endpoint) -> bool:
+        """Returns whether a node belongs to the member of this client's identity."""
+        owner = names.owner_of(endpoint.node_id) or self.owners.get(endpoint.address)
+        return self.identity is not None and owner == self.identity.member
 
     def seconds(self, timeout_seconds: float | None) -> float:
         """Returns a call's own timeout, or else the default."""

@@ -57,7 +57,7 @@ class Opener:
     def __init__(self, session: Session, reads: Reads) -> None:
         self._session = session
         self.holders: Holders = Holders(session, reads)
-        self.private: PrivatePaths = PrivatePaths()
+        self.private: PrivatePaths = PrivatePaths(session.public_paths)
 
     def note(self, twin: Twin) -> None:
         """Remembers which of a twin's properties are private."""

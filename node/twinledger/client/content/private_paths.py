@@ -1,12 +1,13 @@
 """Remembers which properties are private, so that a forgotten `readers=` discloses nothing.
 
-The ledger refuses a plain change of a private property, but a refused transaction is in a block
-too, with its value. So the refusal must come before anything is sent.
+A node refuses a plain value for a private path (``sending.disclosure``), but not where an erasure
+lets its author make the path public. What a client has seen to be private, it refuses itself.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
+from twinledger.client.connection.public_paths import PublicPaths
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders
 from twinledger.client.operations import Change
@@ -14,9 +15,8 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import Section
 from twinledger.twins.content.records import Content
-from twinledger.v1 import operation_pb2
+from twinledger.twins.exposure import path_of as path_of  # noqa: PLC0414 - for the CLI
 from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
@@ -24,12 +24,6 @@ TWINS_MAX: Final = 100_000
 """The most twins that are remembered; those not seen for the longest are dropped."""
 _PROOF_SECONDS: Final = 3.0
 """How long a write waits for certification, and for each answer of the own member's node."""
-
-
-def path_of(change: Change) -> str:
-    """Returns a change's path, beginning with its section."""
-    is_desired = change.section == operation_pb2.SECTION_DESIRED
-    return f"{Section.DESIRED if is_desired else Section.REPORTED}/{change.path}"
 
 
 def is_within(path: str, top: str) -> bool:
@@ -99,14 +93,18 @@ async def certified_twin(
 class PrivatePaths:
     """The private properties that one client has read or written."""
 
-    def __init__(self) -> None:
+    def __init__(self, public: PublicPaths) -> None:
+        """`public` forgets a twin when one of its paths is found to be private."""
+        self._public = public
         self._by_twin: dict[str, set[str]] = {}
 
     def note(self, twin_id: str, paths: Iterable[str], instead_of: Iterable[str] = ()) -> None:
         """Adds private paths of a twin, after forgetting those in `instead_of`."""
         known = self._by_twin.pop(twin_id, set())
-        known.difference_update(instead_of)
-        known.update(path for path in paths if not is_file(path))
+        private = {path for path in paths if not is_file(path)}
+        if not private <= known:
+            self._public.forget(twin_id)
+        known = known.difference(instead_of) | private
         if known:
             self._by_twin[twin_id] = known
         if len(self._by_twin) > TWINS_MAX:

@@ -27,7 +27,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.private_paths import overlap, own_twin, path_of
+from twinledger.client.content.private_paths import overlap, own_twin
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
@@ -58,6 +58,7 @@ from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import subjects_of
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of, read_readers
+from twinledger.twins.exposure import path_of
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
 _VALID_US: Final = HOUR_US

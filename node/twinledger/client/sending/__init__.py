@@ -9,7 +9,7 @@ refusal asks, probes a late node with one transaction, and moves to the next nod
 also lets it end an endless source when no node lets the client in.
 
 Read in this order: ``transactions`` (a signed transaction and its deliveries), ``signing`` (alone
-or in groups), ``sender`` (one for each call), ``window`` and ``pipeline`` (many for one call),
-``packing`` (many operations into few transactions), ``recording`` (samples, in order)
-and ``batcher`` (the same in the background).
+or in groups), ``disclosure`` (which node may get it), ``sender`` (one for each call), ``window``
+and ``pipeline`` (many for one call), ``packing`` (many operations into few transactions),
+``recording`` (samples, in order) and ``batcher`` (the same in the background).
 """

@@ -3,6 +3,9 @@
 `add` puts transactions in, and `take` returns their results, in any order. When the stream is lost,
 every transaction without a result is sent to the next node, in order and byte for byte. After a
 temporary refusal a transaction is sent again when its delay has passed.
+
+A transaction that the node may not get without a question (``disclosure``) waits for the answer,
+and so do those behind it.
 """
 
 import asyncio
@@ -13,7 +16,7 @@ from typing import Annotated, Final, Self, TypeAlias
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import READ_LATER
-from twinledger.client.connection.attempts import LATE_SECONDS, Pauses, Refusals
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Pauses, Refusals
 from twinledger.client.connection.failures import RETRYABLE, Rejected, cancel_and_wait, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
@@ -40,6 +43,9 @@ _NODE_UNAVAILABLE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LO
 
 _PROVEN_AT_ONCE: Final = 8
 """How many receipts are proven concurrently, each with its own call."""
+
+_ASKED_AT_ONCE: Final = 512
+"""How many transactions share one question for private paths."""
 
 Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
 """The items of `submit_many`, which may be endless."""
@@ -75,6 +81,8 @@ class Pipeline:
         self._node: RemoteNode | None = None
         """The node that transactions are sent to; None between two nodes."""
         self._node_left = asyncio.Event()
+        self._unasked: list[Item] = []
+        """The items that wait, in order, for the answer whether that node may get them."""
         self._changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -214,15 +222,46 @@ class Pipeline:
             self._node_left.set()
 
     def _withdraw_all(self) -> None:
-        self._node = None
+        self._node, self._unasked = None, []
         for item in self._window.unsettled.values():
             item.withdraw()
 
     def _send(self, item: Item) -> None:
         """Sends an item, unless it is settled, is in flight, or must wait for the next node."""
         node = self._node
-        if node is None or item.streamed or item.position not in self._window.unsettled:
+        if node is None or not self._is_due(item):
             return
+        if self._unasked or not self._sender.disclosure.is_allowed(node, item.transaction):
+            if not self._unasked:
+                self._spawn(self._send_allowed(node, self._unasked))
+            self._unasked.append(item)
+        else:
+            self._write(item, node)
+
+    def _is_due(self, item: Item) -> bool:
+        return not item.streamed and item.position in self._window.unsettled
+
+    async def _send_allowed(self, node: RemoteNode, unasked: list[Item]) -> None:
+        """Empties `unasked`, unless the node is left. `Sender` settles what it may not get."""
+        while unasked and unasked is self._unasked:
+            items = unasked[:_ASKED_AT_ONCE]
+            transactions = [item.transaction for item in items]
+            try:
+                allowed = await self._sender.disclosure.allowed(node, transactions, ATTEMPT_SECONDS)
+            except LedgerError as failure:
+                if unasked is self._unasked:
+                    self._leave_node(failure)
+                return
+            if unasked is not self._unasked or self._node is None:
+                return
+            del unasked[: len(items)]
+            for item, is_allowed in zip(items, allowed, strict=True):
+                if self._is_due(item) and is_allowed:
+                    self._write(item, node)
+                elif self._is_due(item):
+                    self._spawn(self._submit_alone(item))
+
+    def _write(self, item: Item, node: RemoteNode) -> None:
         item.transaction.deliveries.begin()
         item.sent_at = item.sent_at or time.monotonic()
         item.streamed = self._session.streams.send(node, item.transaction.raw, self._wait_for)
@@ -289,19 +328,28 @@ class Pipeline:
         """
         item.note_refusal(refusal)
         item.sent_at = 0.0
+        await self._submit_alone(item, (node, refusal), refusal if ends_delivery else None)
+
+    async def _submit_alone(
+        self,
+        item: Item,
+        refused: tuple[RemoteNode, LedgerError] | None = None,
+        delivery_end: LedgerError | None = None,
+    ) -> None:
+        """Settles a transaction as a single call would, and leaves a node that wrongly refused."""
         try:
             async with self._at_once:
-                if ends_delivery:
-                    item.transaction.deliveries.end(refusal)
+                if delivery_end is not None:
+                    item.transaction.deliveries.end(delivery_end)
                 status = await self._sender.submit(
                     item.transaction,
                     self._wait,
                     item.seconds_left(time.monotonic()),
                     prove_receipt=self._prove_receipt,
-                    refused=(node, refusal),
+                    refused=refused,
                 )
             self._settle(item, status, None)
-            if node is self._node and refusal.code not in RETRYABLE:
+            if refused and refused[0] is self._node and refused[1].code not in RETRYABLE:
                 self._leave_node()
         except Rejected as error:
             status = TransactionStatus(item.transaction.id, Stage.REJECTED, error.receipt)

@@ -7,8 +7,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from twinledger.client.connection.attempts import Begun
-from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.connection.attempts import Begun, Deadline
+from twinledger.client.connection.failures import Expired, NotAccepted, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
@@ -21,6 +21,7 @@ from twinledger.client.records.receipts import (
     Wait,
 )
 from twinledger.client.records.simulations import Simulation
+from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.signing import Draft, SigningQueue
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
 from twinledger.credentials.identity import Identity
@@ -34,11 +35,16 @@ _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 
 
 class Sender:
-    """Signs and submits the transactions of one session."""
+    """Signs and submits the transactions of one session.
+
+    Attributes:
+        disclosure: Decides which node may get a transaction; asked before every delivery.
+    """
 
     def __init__(self, session: Session) -> None:
         self._session = session
         self._signing = SigningQueue()
+        self.disclosure: Disclosure = Disclosure(session)
 
     def draft(
         self,
@@ -120,8 +126,11 @@ class Sender:
         transaction.deliveries.start_trying()
         try:
             is_plain = refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX
-            if is_plain and self._shares_stream(transaction):
-                node = session.nodes.current
+            if (
+                is_plain
+                and self._shares_stream(transaction)
+                and self.disclosure.is_allowed(node := session.nodes.current, transaction)
+            ):
                 streamed = session.streams.send(node, transaction.raw, wait.to_message())
                 transaction.deliveries.begin()
                 await streamed.woken
@@ -139,6 +148,7 @@ class Sender:
             transaction.deliveries.stop_trying()
             if streamed is not None:
                 streamed.forget()
+        self.disclosure.forget(transaction)
         outcome = transaction.ended(failure)
         if outcome is failure:
             raise failure
@@ -153,22 +163,14 @@ class Sender:
         refused: tuple[RemoteNode, LedgerError] | None,
         streamed: Streamed | None,
     ) -> TransactionStatus:
-        raw = transaction.raw
-
         async def attempt(
             node: RemoteNode, seconds: float, begun: Streamed | None = None
         ) -> TransactionStatus:
-            with transaction.delivery(node.address, is_counted=begun is not None):
-                if begun is not None:
-                    message = await begun.status(seconds)
-                elif refused or self._shares_stream(transaction):
-                    streams = self._session.streams
-                    message = await streams.send(node, raw, wait.to_message()).status(seconds)
-                else:
-                    request = ledger_service_pb2.SubmitRequest(
-                        transaction=raw, wait_for=wait.to_message()
-                    )
-                    message = (await node.ledger.Submit(request, timeout=seconds)).status
+            if begun is None and not self.disclosure.is_allowed(node, transaction):
+                deadline = Deadline(seconds)
+                node = await self.disclosure.recipient(node, transaction, seconds)
+                seconds = deadline.remaining
+            message = await self._deliver(transaction, wait, node, seconds, begun, bool(refused))
             status = status_of(transaction, message, wait)
             if prove_receipt is not None:
                 status = await prove_receipt(status, seconds)
@@ -181,13 +183,36 @@ class Sender:
             seconds -= spent
         attempts = self._session.attempts(seconds)
         if refused:
-            attempts.refusals.note(*refused)
+            by, refusal = refused
+            attempts.refusals.note(by, self.disclosure.failure(refusal, transaction, by))
         try:
             return await attempts.run(attempt, first)
         except asyncio.CancelledError:
             if attempts.refusals.best is not None:
                 transaction.deliveries.leave_open()
             raise
+
+    async def _deliver(
+        self,
+        transaction: SignedTransaction,
+        wait: Wait,
+        node: RemoteNode,
+        seconds: float,
+        begun: Streamed | None,
+        prefers_stream: bool,
+    ) -> ledger_service_pb2.TransactionStatus:
+        """Hands a transaction to a node, or continues the `begun` delivery; returns the answer."""
+        raw, wait_for = transaction.raw, wait.to_message()
+        try:
+            with transaction.delivery(node.address, is_counted=begun is not None):
+                if begun is not None:
+                    return await begun.status(seconds)
+                if prefers_stream or self._shares_stream(transaction):
+                    return await self._session.streams.send(node, raw, wait_for).status(seconds)
+                request = ledger_service_pb2.SubmitRequest(transaction=raw, wait_for=wait_for)
+                return (await node.ledger.Submit(request, timeout=seconds)).status
+        except NotAccepted as error:
+            raise self.disclosure.failure(error, transaction, node) from error.__cause__
 
     def _shares_stream(self, transaction: SignedTransaction) -> bool:
         # The stream ends with the caller's key, and gRPC may drop the last answers before an error.
@@ -235,7 +260,9 @@ class Sender:
         check_size(request.ByteSize())
 
         async def attempt(node: RemoteNode, seconds: float) -> Simulation:
-            answer = await node.ledger.Simulate(request, timeout=seconds)
+            deadline = Deadline(seconds)
+            node = await self.disclosure.simulator(node, operations, seconds)
+            answer = await node.ledger.Simulate(request, timeout=deadline.remaining)
             # Later reads are no older than the state that it ran on, so they can explain it.
             self._session.seen.claim(answer.receipt.height - 1, node.endpoint)
             return Simulation.from_message(answer)

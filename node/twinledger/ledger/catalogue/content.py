@@ -62,8 +62,8 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.PROPERTY_IS_PRIVATE: Entry(
         "The property is private, and cannot be changed in public",
-        "Set it for its readers, erase it, or use another name. Every member can see a value that"
-        " was sent in a transaction, even a refused one.",
+        "Set it for its readers, erase it, or use another name. If the transaction is in a block,"
+        " every member can see its values.",
         STATE,
     ),
     Code.PROPERTY_IS_PUBLIC: Entry(

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Response
 
-from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.ledger import Ledger
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
@@ -98,6 +98,8 @@ async def post_transaction(
         transaction, author = await asyncio.to_thread(_parse, media_type, content)
         try:
             status = await _send(mirror.follower.ledger, transaction, wait)
+        except KeptOut as error:  # it is in no block, so it has no receipt
+            return await json_answer(body_of(error), HTTPStatus.CONFLICT)
         except Rejected as error:
             receipt = _disclosed(error.receipt, reader, author)
             rejection = Rejection(**body_of(rejected(receipt)), receipt=receipt)

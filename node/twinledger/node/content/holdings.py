@@ -93,13 +93,7 @@ class Holdings:
         Raises:
             LedgerError: NO_LEADER, OVERLOADED, HEIGHT_NOT_REACHED or STOPPING.
         """
-        height = max(min_height, await self.reads.height())
-        try:
-            async with asyncio.timeout(_CATCH_UP_S):
-                await self.feed.reached(height)
-        except TimeoutError:
-            detail = f"it has executed {self.feed.height} of {height}"
-            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None
+        await self.feed.reached_within(max(min_height, await self.reads.height()), _CATCH_UP_S)
         return self.feed.height
 
     @contextmanager

@@ -5,7 +5,8 @@ decides what a transaction does (that is `execution`) and never certifies a bloc
 
 Read in the order that a transaction travels:
 
-1. `submission` admits it, after `preparation` has parsed it and verified its signatures.
+1. `submission` admits it, after `preparation` has parsed it and verified its signatures, and
+   `screening` has found no private value in it. `lag` says when that needs a newer state.
 2. `pool` holds it; `turns` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block.
 4. `replica` runs the consensus core against the log and the peers.

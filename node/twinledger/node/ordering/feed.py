@@ -119,3 +119,12 @@ class Feed(Generic[Outcome]):
             if self._closed:
                 raise LedgerError(Code.STOPPING, "this node is shutting down")
             await self._advanced.wait()
+
+    async def reached_within(self, height: int, seconds: float) -> None:
+        """Waits as `reached` does, but raises HEIGHT_NOT_REACHED after so many seconds."""
+        try:
+            async with asyncio.timeout(seconds):
+                await self.reached(height)
+        except TimeoutError:
+            detail = f"it has executed {self.height} of {height}"
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None

@@ -367,6 +367,10 @@ class Pool:
         """Whether any transaction is queued to be handed to the leader."""
         return bool(self._unhanded)
 
+    def unhanded(self) -> list[Pending]:
+        """Returns the transactions that the current leader does not have."""
+        return [self._pending[each] for each in itertools.chain(self._unhanded, self._refused)]
+
     def expired(self, block_time_us: int) -> Iterator[Pending]:
         """Removes and yields the transactions that have expired by this block time."""
         while self._by_expiry and self._by_expiry[0][0] < block_time_us:

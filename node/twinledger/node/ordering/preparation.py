@@ -10,6 +10,7 @@ at most one turn of each submitter, however much these submit. Transactions that
 any more are not prepared: otherwise callers could leave more behind than fits in memory.
 """
 
+import asyncio
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -133,6 +134,20 @@ class Preparation:
         finally:
             with self._lock:
                 self._count(chunks, -1)
+
+    async def prepared(self, raws: Sequence[bytes], account: Account) -> list[Prepared]:
+        """Returns the prepared transactions of a submitter. For the event loop."""
+        # Keep the handles until all are done: large transactions evict each other from the cache,
+        # and the event loop must not block on a thread.
+        begun = self.start(raws, account)
+        futures = [each for each in dict.fromkeys(each for each, _ in begun) if not each.done()]
+        if futures:
+            with self.awaited(begun):
+                for future in reversed(futures):  # the last first, to be woken only once
+                    if not future.done():
+                        # Other callers and execution may wait for it too, so do not cancel it.
+                        await asyncio.shield(asyncio.wrap_future(future))
+        return [future.result()[position] for future, position in begun]
 
     def collect(self, raws: Iterable[bytes]) -> list[Prepared]:
         """Returns the prepared transactions, blocking as needed. Not for the event loop."""

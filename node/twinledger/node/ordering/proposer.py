@@ -15,7 +15,8 @@ flight, so their total work is bounded too: others must not wait for several of 
 transactions that one identity can sign.
 
 A new leader proposes nothing until it has executed its own no-op. By then it has seen every
-transaction of earlier leaders, so no transaction can end up in two blocks.
+transaction of earlier leaders, so no transaction can end up in two blocks. Nor is anything passed
+on while the node may have admitted it on an outdated state (`Screening.holds_pool`).
 """
 
 import asyncio
@@ -32,6 +33,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import WORK_MAX, Pending, Pool
 from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.screening import Screening
 from twinledger.node.peers.transport import Peer
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
@@ -178,6 +180,7 @@ class Proposer:
     replica: Replica
     limits: Callable[[], Limits]
     feed: Feed[Any]
+    screening: Screening
     recheck_refused: Callable[[Sequence[Pending]], Awaitable[None]]
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
@@ -208,7 +211,7 @@ class Proposer:
             for call in self._calls:
                 call.cancel()
             self.pool.follow(self.replica.leadership)
-        if self.replica.leads:
+        if self.replica.leads and not self.screening.holds_pool:
             self._propose()
         elif self.pool:
             self._waiting.set()
@@ -219,6 +222,8 @@ class Proposer:
             while True:
                 await self._waiting.wait()
                 self._waiting.clear()
+                if self.replica.leadership and self.screening.holds_pool:
+                    await self._screen_pool()
                 while (leader := self._leader_elsewhere()) is not None and self._may_call():
                     again = self._try_again()
                     if not self.pool.waiting:
@@ -229,6 +234,14 @@ class Proposer:
                     task = calls.create_task(self._forward(peer, leader, call))
                     self._calls[task] = call
                     task.add_done_callback(self._ended)
+
+    async def _screen_pool(self) -> None:
+        try:
+            await self.screening.screen_pool()
+        except LedgerError as error:
+            logger.debug("could not screen the pool", extra={"reason": error.summary})
+            await asyncio.sleep(_RETRY_S)
+        self.wake()
 
     def _propose(self) -> None:
         proposed = False
@@ -302,7 +315,7 @@ class Proposer:
 
     def _may_call(self) -> bool:
         """Returns whether another call to the leader may begin now."""
-        if self.burst:
+        if self.burst or self.screening.holds_pool:
             return False
         return not self._calls or (
             self.pool.now_s() >= self._next_call_s

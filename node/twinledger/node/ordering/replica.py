@@ -8,6 +8,7 @@ or of the core stops the node and is never retried.
 import asyncio
 import logging
 import math
+import time
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import Executor
@@ -31,6 +32,7 @@ from twinledger.node.clock import Clock
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.bans import LeaderBans
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
+from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.log.store import LogStore
@@ -39,6 +41,8 @@ _GRAIN_US: Final = 1_000_000
 """The resolution: entries that arrive within this interval get the time of its start."""
 _ROUND_TRIPS_EVERY_S: Final = 0.5
 """How often the core gets the round-trip times to the other nodes, which seldom change."""
+_SILENT_HEARTBEATS: Final = 3
+"""A follower that misses so many heartbeats may have missed blocks too."""
 
 logger = logging.getLogger(__name__)
 
@@ -109,6 +113,8 @@ class Replica:
     """Pages for the applier; the core hands out the next after `applied`."""
     blocks: DecodedBlocks = field(default_factory=DecodedBlocks)
     arrivals: Arrivals = field(default_factory=Arrivals)
+    unexecuted_puts: UnexecutedPuts = field(default_factory=UnexecutedPuts)
+    contact: LeaderContact = field(init=False)
     first_index_led: int = 0
     """The index of the no-op of the term that this node leads; older terms end below it."""
     withheld: Withheld | None = None
@@ -119,6 +125,9 @@ class Replica:
     _halted: bool = False
     bans: LeaderBans = field(default_factory=LeaderBans)
     _fault: asyncio.Future[None] = field(default_factory=asyncio.Future)
+
+    def __post_init__(self) -> None:
+        self.contact = LeaderContact(_SILENT_HEARTBEATS * self.heartbeat_ticks * self.tick_s)
 
     async def run(self) -> None:
         """Ticks and writes until it is cancelled, or raises an error that must stop the node."""
@@ -152,6 +161,9 @@ class Replica:
         if isinstance(message, Append):
             message = self._withhold_future(message)
         self._guarded(lambda: self.core.step(message))
+        if message.sender == self.core.leader:
+            is_ahead = isinstance(message, Append) and message.commit > self.core.last_index
+            self.contact.heard(time.monotonic(), is_ahead=is_ahead)
 
     def undecided(self, message: Append) -> tuple[Entry, ...]:
         """Returns the entries of an Append that may be new, and so are worth decoding.
@@ -285,6 +297,7 @@ class Replica:
             if ready.persist is not None:
                 if ready.persist.entries:
                     self.arrivals.note(ready.persist.entries[0].index, self.clock.now_us())
+                    self.unexecuted_puts.logged(ready.persist.entries, self.blocks.get)
                 self._persists.append(ready.persist)
                 self._persist_waits.set()
             if ready.committed:

@@ -1,6 +1,7 @@
 """Admission of transactions: the checks that a submission passes before it enters the pool.
 
-These checks only keep useless transactions out of blocks; execution repeats each one that matters.
+These checks keep useless transactions out of blocks, and those that would publish a private value
+(`screening`). Execution repeats each one that matters for the state.
 Submitting again is always safe: a transaction that is already on the ledger is answered with its
 receipt, and for a pending one the caller joins those who wait for it.
 """
@@ -31,6 +32,7 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
+from twinledger.node.ordering.screening import Refusals, Screening
 from twinledger.node.ordering.turns import Account, Line, in_pieces
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
@@ -162,6 +164,7 @@ class Submission:
     preparation: Preparation
     feed: "Feed[Outcome]"
     proposer: Proposer
+    screening: Screening
     limits: Callable[[], Limits]
     block_time_us: int
     refusing: Callable[[], LedgerError | None]
@@ -197,7 +200,7 @@ class Submission:
         is_busy = len(self.pool) > 0
         held = deque(reserved or [0] * len(raws))
         try:
-            prepared = await self._prepared(raws, caller)
+            prepared = await self.preparation.prepared(raws, caller)
             async with self._locating.following(_ids(prepared), caller.party) as locations:
                 statuses = await self._submit_all(prepared, locations, caller, held)
         finally:
@@ -217,7 +220,8 @@ class Submission:
         self, prepared: Sequence[Prepared], locations: Locations, caller: Account, held: deque[int]
     ) -> list[_Submitted]:
         """Admits transactions, some in each turn of the loop, and releases their `held` parts."""
-        statuses = list[_Submitted]()
+        statuses, screened_at = list[_Submitted](), self.screening.progress
+        exposing = await self.screening.refusals(_new(prepared, locations), caller.party)
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):
@@ -226,9 +230,10 @@ class Submission:
             parts = [held.popleft() for _ in piece]
             self.pool.release(caller, sum(parts))
             statuses += [
-                self._submit_one(each, locations, block, (caller, part))
+                self._submit_one(each, locations, block, exposing, (caller, part))
                 for each, part in zip(piece, parts, strict=True)
             ]
+            self.screening.admitted(screened_at)
         # The first may have left the pool meanwhile, before their caller could subscribe.
         for position, (each, status) in enumerate(statuses):
             if status is _WAITING and each not in self.pool:
@@ -252,17 +257,18 @@ class Submission:
         """
         replica = self.proposer.replica
         committed, led = replica.core.commit, replica.first_index_led if replica.leads else 0
-        prepared = await self._prepared(raws, Account(follower, follower))
+        prepared = await self.preparation.prepared(raws, Account(follower, follower))
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.feed.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
         async with self._locating.following(_ids(prepared)) as locations:
+            exposing = await self.screening.refusals(_new(prepared, locations), follower)
             block = self._next_block()
             async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
                 try:
                     transaction = _parsed(item)
                     if (locations.get(transaction.id) or self._unordered(transaction.id)) is None:
-                        self._add(transaction, self._check(transaction, block), follower)
+                        self._add(transaction, self._check(transaction, block, exposing), follower)
                 except LedgerError as error:
                     refusals.append((position, error.with_traceback(None)))
         self.preparation.forget(raws[position] for position, _ in refusals)
@@ -304,6 +310,7 @@ class Submission:
         header = execution.header
         self.block_time_us = header.time_us
         self._locating.executed(header.height, execution.consumed)
+        self.screening.executed(execution)
         async for pending in in_pieces(self.pool.expired(header.time_us)):
             self._settle(pending, Expired())
         refusals = refusals_by_index(execution.refusals)
@@ -338,31 +345,25 @@ class Submission:
 
     async def recheck_refused(self, refused: Sequence[Pending]) -> None:
         """Gives up on the transactions that the leader refused and that now fail our checks too."""
-        prepared = await self._prepared([pending.raw for pending in refused], _REFUSED)
+        await self.screening.refuse_exposing(refused)
+        refused = [pending for pending in refused if pending.id in self.pool]
+        prepared = await self.preparation.prepared([pending.raw for pending in refused], _REFUSED)
         block = self._next_block()
         async for pending, item in in_pieces(zip(refused, prepared, strict=True)):
             try:
-                self._check(_parsed(item), block)
+                self._check(_parsed(item), block, {})
             except LedgerError as error:
                 self.preparation.forget([pending.raw])
                 if pending.id in self.pool:
                     self._give_up(pending, f"the leader refused it: {error.summary}".rstrip("."))
 
-    async def _prepared(self, raws: Sequence[bytes], caller: Account) -> list[Prepared]:
-        # Keep the handles until all are done: large transactions evict each other from the cache,
-        # and the event loop must not block on a thread.
-        begun = self.preparation.start(raws, caller)
-        futures = [each for each in dict.fromkeys(each for each, _ in begun) if not each.done()]
-        if futures:
-            with self.preparation.awaited(begun):
-                for future in reversed(futures):  # the last first, to be woken only once
-                    if not future.done():
-                        # Other callers and execution may wait for it too, so do not cancel it.
-                        await asyncio.shield(asyncio.wrap_future(future))
-        return [future.result()[position] for future, position in begun]
-
     def _submit_one(
-        self, prepared: Prepared, locations: Locations, block: _NextBlock, reserved: _Reserved
+        self,
+        prepared: Prepared,
+        locations: Locations,
+        block: _NextBlock,
+        exposing: Refusals,
+        reserved: _Reserved,
     ) -> _Submitted:
         transaction = prepared.transaction
         if transaction is None or prepared.error is not None:
@@ -370,7 +371,7 @@ class Submission:
             return transaction.id if transaction else TransactionId(b""), error
         try:
             status = locations.get(transaction.id) or self._unordered(transaction.id)
-            return transaction.id, status or self._admit(transaction, block, reserved)
+            return transaction.id, status or self._admit(transaction, block, exposing, reserved)
         except LedgerError as refusal:
             # A block that was stored a moment ago may hold it, and have changed its author's key.
             return transaction.id, self.chain.location(transaction.id) or refusal.with_traceback(
@@ -378,7 +379,7 @@ class Submission:
             )
 
     def _admit(
-        self, transaction: Transaction, block: _NextBlock, reserved: _Reserved
+        self, transaction: Transaction, block: _NextBlock, exposing: Refusals, reserved: _Reserved
     ) -> Waiting | Expired:
         """Admits a transaction that is in no block, unless it has expired by block time.
 
@@ -391,7 +392,7 @@ class Submission:
         refusal = self.refusing()
         if refusal is not None:
             raise refusal
-        self._add(transaction, self._check(transaction, block), None, reserved)
+        self._add(transaction, self._check(transaction, block, exposing), None, reserved)
         return _WAITING
 
     def _next_block(self) -> _NextBlock:
@@ -400,11 +401,16 @@ class Submission:
         next_us = replica.block_time_us() if replica.leads else None
         return _NextBlock(next_us or replica.clock.now_us(), self.limits())
 
-    def _check(self, transaction: Transaction, block: _NextBlock) -> IdentityRecord:
-        """Raises if the transaction would not count in a block now; returns its first author."""
+    def _check(
+        self, transaction: Transaction, block: _NextBlock, exposing: Refusals
+    ) -> IdentityRecord:
+        """Raises if the transaction is not fit for a block now; returns its first author."""
         latest = max(block.time_us, self.block_time_us)
         check_time(transaction, latest, block.limits)
-        return check_signers(transaction, self.chain.newest, latest)[0]
+        author = check_signers(transaction, self.chain.newest, latest)[0]
+        if transaction.id in exposing:
+            raise exposing[transaction.id]
+        return author
 
     def _add(
         self,
@@ -469,6 +475,15 @@ def _account(author: IdentityRecord, follower: NodeId | None = None) -> Account:
 def _ids(prepared: Sequence[Prepared]) -> list[TransactionId]:
     """Returns the ids of the transactions that have passed their checks."""
     return [each.transaction.id for each in prepared if each.transaction and each.error is None]
+
+
+def _new(prepared: Sequence[Prepared], locations: Locations) -> list[Prepared]:
+    """Returns the transactions that have passed their checks, and are in no block."""
+    return [
+        each
+        for each in prepared
+        if each.error is None and each.transaction and each.transaction.id not in locations
+    ]
 
 
 def _parsed(prepared: Prepared) -> Transaction:

@@ -8,7 +8,7 @@ the other tasks of the event loop, and `Line` lets parties take turns at a step 
 
 import asyncio
 from collections import OrderedDict, defaultdict
-from collections.abc import AsyncIterator, Callable, Hashable, Iterable
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, Generic, NamedTuple, TypeVar
@@ -57,6 +57,12 @@ class Turns(Generic[Item]):
         """Returns whether this member has any item queued."""
         party = self._parties.get(account.party)
         return party is not None and account.member in party.waiting
+
+    def __iter__(self) -> Iterator[Item]:
+        """Yields all items, member by member."""
+        for party in self._parties.values():
+            for member in party.waiting.values():
+                yield from member.waiting
 
     def add(self, account: Account, item: Item) -> None:
         """Queues an item behind the others of its member."""

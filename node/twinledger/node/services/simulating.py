@@ -4,6 +4,10 @@ A simulation is free and leaves no trace, so even a bare "it would be refused" c
 value: whether an increment overflows, for example. Filtering the answer is therefore not enough.
 The input is filtered instead: execution sees only what the caller may read (`_ReadableState`), and
 everything that follows from that may be returned. Decision 0040 has the alternatives.
+
+There is one exception. A client asks which paths are private by simulating null for them, before it
+hands their values to another member's node. So null for a private path is PROPERTY_IS_PRIVATE
+before any other fault, also for a caller who may only write there: submitting would tell it too.
 """
 
 import logging
@@ -18,12 +22,13 @@ from twinledger.execution.checks import check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
 from twinledger.execution.prepare import Prepared, read_transaction
-from twinledger.execution.transaction import check_key_proofs
+from twinledger.execution.transaction import Transaction, check_key_proofs
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.state import Overlay, SortedState
 from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, assemble, build_body
 from twinledger.ledger.wire import read_message
@@ -31,7 +36,10 @@ from twinledger.node.ordering.submission import Settled
 from twinledger.node.services.rendering import receipt_message, twin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import after_prefix
-from twinledger.twins.reading import find_twin
+from twinledger.twins import tallies
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.exposure import PlainValue, is_public, meets_content, plain_values
+from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -52,10 +60,15 @@ def simulate(
     state, agreed = _ReadableState(visibility), load_consortium(visibility.state)
     height, time_us = (visibility.state.applied_height or 0) + 1, visibility.time_us
     judge = BlockJudge(OwnState(state), height, time_us, chain_id, agreed)
-    judge.execute(_prepared(request, visibility, chain_id, agreed.limits))
+    transaction = _transaction(request, visibility, chain_id, agreed.limits)
+    judge.execute(Prepared(transaction.raw, transaction, None, agreed.limits))
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
     settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
+    if settled.refusal and (value := _private_null(transaction, visibility)):
+        detail = f"a private property lies at, above or below {value.change.rule_path}"
+        code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
+        settled.refusal = Refusal(0, code, value.operation, author, f"{detail} of {value.twin_id}")
     twin_ids = sorted({update.twin_id for update in judge.updates})
     return pb.SimulateResponse(
         receipt=receipt_message(settled, visibility.reader),
@@ -64,12 +77,31 @@ def simulate(
     )
 
 
-def _prepared(
+def _private_null(
+    transaction: Transaction, visibility: Visibility[ChainReader]
+) -> PlainValue | None:
+    """Returns the first null for a path that is private to the caller, if it may know that."""
+    state, caller = visibility.state, visibility.reader
+    for value in plain_values(transaction.operations):
+        twin_id, path = value.twin_id, value.change.rule_path
+        if value.change.value is not None or not tallies.content_count(state, twin_id):
+            continue
+        if meets_content(state, value) and not is_public(state, value):
+            access = visibility.access(load_twin(state, twin_id))
+            may = {each for each in Permission if access.decide(caller, each, path).allowed}
+            is_erased = not tallies.meets_content(state, twin_id, path, erased=False)
+            may_release = is_erased and Permission.ADMINISTER in may
+            if may & {Permission.READ, Permission.WRITE} and not may_release:
+                return value
+    return None
+
+
+def _transaction(
     request: pb.SimulateRequest,
     visibility: Visibility[ChainReader],
     chain_id: bytes,
     limits: Limits,
-) -> Prepared:
+) -> Transaction:
     """Returns the transaction that the authors would sign, or raises the refusal of it."""
     size = sum(map(len, request.operations))
     if size > limits.max_transaction_bytes:  # before anything is parsed
@@ -84,7 +116,7 @@ def _prepared(
     transaction = read_transaction(raw, limits)
     check_signers(transaction, visibility.state, visibility.time_us)
     check_key_proofs(transaction)
-    return Prepared(raw, transaction, None, limits)
+    return transaction
 
 
 def _co_authors(

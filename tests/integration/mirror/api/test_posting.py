@@ -51,6 +51,18 @@ def test_the_detail_of_a_rejection_is_only_for_its_author_and_those_who_read_eve
     assert answers[other].json()["receipt"]["outcome"] == "REJECTED"
 
 
+def test_a_plain_value_for_a_private_path_is_a_conflict_and_in_no_block(rig: Rig):
+    first = rig.ledger.twins.create("s-private", set={"diagnosis": "none"}, readers=[]).height
+    signed = rig.ledger.sign(op.update_twin("s-private", set={"diagnosis": "s-secret"}))
+    for wait in ("none", "committed", "certified"):
+        answer = post(rig, signed.raw, wait=wait)
+        assert (answer.status_code, answer.json()["code"]) == (409, "PROPERTY_IS_PRIVATE")
+        assert "receipt" not in answer.json()
+    last = rig.write(op.create_twin("s-after")).height
+    blocks = repr(list(rig.ledger.blocks(first, last)))
+    assert ("s-after" in blocks, "s-secret" in blocks) == (True, False)
+
+
 def test_a_transaction_that_the_node_refuses_has_the_nodes_reason(rig: Rig):
     elsewhere = rig.node.transaction(op.create_twin("s-elsewhere"), chain_id=bytes(32))
     assert post(rig, elsewhere).json()["code"] == "WRONG_CHAIN"

@@ -6,7 +6,6 @@ import tracemalloc
 from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from functools import partial
-from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -123,8 +122,7 @@ def test_a_caller_that_leaves_does_not_cancel_work_that_a_block_needs():
     many = raws(MAX_INLINE + 1)
 
     async def leave(preparing: Preparation) -> None:
-        submission = SimpleNamespace(preparation=preparing)
-        waiting = asyncio.create_task(Submission._prepared(cast("Any", submission), many, CALLER))
+        waiting = asyncio.create_task(preparing.prepared(many, CALLER))
         await asyncio.sleep(0)
         waiting.cancel()
         await asyncio.wait([waiting])
@@ -146,6 +144,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
     unused: dict[str, Any] = dict.fromkeys(("chain", "feed", "proposer", "refusing"))
+    unused["screening"] = None
     unused["pool"] = pool = Pool(20_000, 64 << 20)
     submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)
 
@@ -156,7 +155,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
 
     async def leave() -> None:
         leaving = asyncio.create_task(submit([*shared, *left, *ordered]))
-        staying = asyncio.create_task(Submission._prepared(submission, shared, CALLER))
+        staying = asyncio.create_task(preparing.prepared(shared, CALLER))
         await asyncio.sleep(0)
         preparing.start(ordered)
         for _ in range(2):
@@ -184,8 +183,7 @@ def test_the_event_loop_waits_for_no_thread_when_others_evict_the_entries_it_nee
     monkeypatch.setattr(preparation, "MAX_KEPT_BYTES", READ_FACTOR * sum(map(len, others)))
 
     async def submit(preparing: Preparation, threads: Waiting) -> list[Prepared]:
-        submission = SimpleNamespace(preparation=preparing)
-        waiting = asyncio.create_task(Submission._prepared(cast("Any", submission), many, CALLER))
+        waiting = asyncio.create_task(preparing.prepared(many, CALLER))
         await asyncio.sleep(0)
         preparing.start(others)
         threads.work()

@@ -2,6 +2,7 @@
 
 import asyncio
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -32,6 +33,7 @@ class Waiting:
             preparation=unused,
             feed=feed,
             proposer=unused,
+            screening=Mock(),
             limits=lambda: DEFAULT_LIMITS,
             block_time_us=chain.now_us,
             refusing=unused,

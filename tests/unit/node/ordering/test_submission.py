@@ -24,6 +24,8 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, TransactionId, sign
 from twinledger.node.ordering import submission as admission
 from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.screening import Screening
 from twinledger.node.ordering.submission import Expired, Locating, Submission, Waiting
 from twinledger.node.ordering.turns import Account
 from twinledger.storage.chain.records import Location
@@ -55,12 +57,21 @@ def world(folder: Path) -> Iterator[World]:
     store = chain.stores.chain
     with ThreadPoolExecutor(1) as thread:
         preparation = Preparation(thread, lambda: limits_of(store), chain.genesis.chain_id)
+        screening = Screening(
+            chain=store,
+            pool=node.pool,
+            preparation=preparation,
+            feed=node.feed,
+            replica=node.replica,
+            reads=ReadHeights(node.replica),
+        )
         submission = Submission(
             chain=store,
             pool=node.pool,
             preparation=preparation,
             feed=node.feed,
             proposer=node.proposer,
+            screening=screening,
             limits=lambda: limits_of(store),
             block_time_us=0,
             refusing=lambda: None,

@@ -1,0 +1,295 @@
+"""Decides which node may be handed a transaction, so that no private value leaves its member.
+
+A node refuses a plain value for a private path, but by then it has seen the value. The own member's
+node may: it gets all that this member writes in private. Any other node gets a plain value only
+after a node has said that its path is not private. The question is a simulation that sets the paths
+to null, so it has no value in it.
+
+The own member's node is asked, since another could deny that a path is private. Only if that one
+does not answer is the recipient's word taken.
+"""
+
+import asyncio
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Final, TypeAlias
+
+from google.protobuf.message import DecodeError
+
+from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
+from twinledger.client.connection.failures import (
+    KeptOut,
+    NotAccepted,
+    end_if_cancelled,
+    from_answer,
+)
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.exposure import (
+    CARRIERS,
+    PutPaths,
+    kept_out,
+    kept_out_operation,
+    path_of,
+)
+from twinledger.v1 import ledger_service_pb2 as pb
+from twinledger.v1 import operation_pb2, transaction_pb2, value_pb2
+
+TwinPath: TypeAlias = tuple[str, str]
+"""A twin's id, and a path that begins with its section."""
+
+_CARRYING_FIELDS: Final = frozenset(
+    field.name
+    for field in Operation.DESCRIPTOR.oneofs_by_name["kind"].fields
+    if field.message_type in {each.DESCRIPTOR for each in CARRIERS}
+)
+_PATHS_AT_ONCE: Final = 128
+"""The most paths in one question."""
+_PATH_BYTES: Final = 1 << 10
+"""More than the longest path takes in a question, with its twin."""
+_PATH_WORK: Final = 300
+"""More than the work of the deepest path."""
+_OWN_SECONDS: Final = LATE_SECONDS / 2
+_OTHER_SECONDS: Final = LATE_SECONDS * 2
+"""How long the own member's node, and the recipient, may take for each step of catching up."""
+_SPARED_SECONDS: Final = 15.0
+"""How long the own member's node is not asked after it failed to answer."""
+_NULL: Final = value_pb2.Value(null_value=True)
+
+
+class PlainValues:
+    """The paths to which the operations of a transaction send plain values.
+
+    Attributes:
+        paths: Each with the first operation that has it. Paths that an earlier operation erases
+            are left out: the author means to make them public.
+        put: One of them that the transaction itself makes private, if any.
+        deleted: The twins of which it deletes a property, which may then turn private.
+    """
+
+    __slots__ = ("deleted", "paths", "put")
+
+    def __init__(self, operations: Iterable[Operation]) -> None:
+        self.paths: dict[TwinPath, int] = {}
+        self.deleted: list[str] = []
+        puts, erased = list[TwinPath](), set[TwinPath]()
+        for index, operation in enumerate(operations):
+            kind = operation.WhichOneof("kind")
+            if kind in _CARRYING_FIELDS:
+                message = getattr(operation, kind)
+                for change in message.changes[:]:
+                    if change.WhichOneof("change") == "delete":
+                        self.deleted.append(message.twin_id)
+                    elif (path := (message.twin_id, path_of(change))) not in erased:
+                        self.paths.setdefault(path, index)
+            elif kind == "put_content":
+                puts.append((operation.put_content.twin_id, operation.put_content.path))
+            elif kind == "erase_content":
+                erased.add((operation.erase_content.twin_id, operation.erase_content.path))
+        self.put: TwinPath | None = None
+        if puts:
+            meets = PutPaths(puts).meets
+            self.put = next((each for each in self.paths if meets(*each)), None)
+
+    @classmethod
+    def of(cls, transaction: SignedTransaction) -> "PlainValues":
+        """Returns those of a signed transaction; none if its bytes are no transaction."""
+        try:
+            body = transaction_pb2.SignedTransaction.FromString(transaction.raw).body
+            return cls(transaction_pb2.TransactionBody.FromString(body).operations[:])
+        except DecodeError:
+            return cls(())
+
+
+class Disclosure:
+    """Stands before every call that carries operations to a node."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._public = session.public_paths
+        self._own_spared_until = 0.0
+        self._next: dict[RemoteNode, tuple[set[TwinPath], asyncio.Task[set[TwinPath]]]] = {}
+        """For each recipient the question that has not begun, which concurrent calls join."""
+
+    def is_allowed(self, node: RemoteNode, transaction: SignedTransaction) -> bool:
+        """Returns whether it is known without a question that a node may get a transaction."""
+        if self._session.is_own(node.endpoint):
+            return True
+        values = PlainValues.of(transaction)
+        for twin_id in values.deleted:
+            self._public.forget(twin_id)
+        return values.put is None and self._public.has_all(values.paths)
+
+    async def allowed(
+        self, node: RemoteNode, transactions: Sequence[SignedTransaction], seconds: float
+    ) -> list[bool]:
+        """Returns for each transaction whether a node of another member may get it.
+
+        Raises:
+            LedgerError: no node says which paths are private.
+        """
+        every = [PlainValues.of(each) for each in transactions]
+        paths = [path for each in every for path in each.paths]
+        private = await self._private(node, paths, seconds)
+        self._public.add(path for path in paths if path not in private)
+        return [each.put is None and private.isdisjoint(each.paths) for each in every]
+
+    async def recipient(
+        self, node: RemoteNode, transaction: SignedTransaction, seconds: float
+    ) -> RemoteNode:
+        """Returns another member's `node` if it may get a transaction, or else the own member's.
+
+        Raises:
+            KeptOut: it has a plain value for a private path, and that node cannot be asked.
+            LedgerError: no node says which paths are private.
+        """
+        values, deadline = PlainValues.of(transaction), Deadline(seconds)
+        try:
+            refusal = await self._refusal(node, values, seconds)
+        except LedgerError as error:
+            if error.code is Code.NO_LEADER and await _is_ordered(node, transaction, deadline):
+                return node
+            raise
+        if refusal is None:
+            self._public.add(values.paths)
+            return node
+        if own := self._own_node():
+            return own
+        if await _is_ordered(node, transaction, deadline):  # before its path turned private
+            return node
+        if transaction.expires_at_us < self._session.time.now_us:  # nodes forget such an id
+            raise NotAccepted(Code.EXPIRED, "it was not sent")
+        raise KeptOut.of(refusal, transaction.id)
+
+    async def simulator(
+        self, node: RemoteNode, operations: Sequence[Operation], seconds: float
+    ) -> RemoteNode:
+        """Does what `recipient` does, for the operations of a simulation."""
+        if self._session.is_own(node.endpoint):
+            return node
+        refusal = await self._refusal(node, PlainValues(operations), seconds)
+        if refusal is None:
+            return node
+        if own := self._own_node():
+            return own
+        raise KeptOut.of(refusal, bytes(32))
+
+    def failure(
+        self, error: LedgerError, transaction: SignedTransaction, node: RemoteNode
+    ) -> LedgerError:
+        """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
+        if isinstance(error, NotAccepted) and kept_out_operation(error) is not None:
+            return KeptOut.of(error, transaction.id, is_final=self._session.is_own(node.endpoint))
+        return error
+
+    def forget(self, transaction: SignedTransaction) -> None:
+        """Has the paths of a failed transaction asked for again: they are not taken in public."""
+        if self._public:
+            for twin_id, _ in PlainValues.of(transaction).paths:
+                self._public.forget(twin_id)
+
+    async def _refusal(
+        self, node: RemoteNode, values: PlainValues, seconds: float
+    ) -> LedgerError | None:
+        """Returns the refusal of the first value for a private path; None if there is none."""
+        private = {values.put} if values.put else await self._private(node, values.paths, seconds)
+        for (twin_id, path), operation in values.paths.items():
+            if (twin_id, path) in private:
+                subject = f"{excerpt(path)} of {excerpt(twin_id)} was not sent"
+                return kept_out(Code.PROPERTY_IS_PRIVATE, operation, subject)
+        return None
+
+    async def _private(
+        self, node: RemoteNode, paths: Iterable[TwinPath], seconds: float
+    ) -> set[TwinPath]:
+        """Returns the private ones among the paths, and perhaps among those of other calls."""
+        unknown = [each for each in paths if not self._public.has_all([each])]
+        if not unknown:
+            return set()
+        if node not in self._next:
+            asking = asyncio.create_task(self._ask_next(node, seconds))
+            # Retrieve the exception, because all callers may have gone away.
+            asking.add_done_callback(lambda task: task.cancelled() or task.exception())
+            self._next[node] = set(), asking
+        wanted, asking = self._next[node]
+        wanted.update(unknown)
+        if not (await asyncio.wait([asking], timeout=seconds))[0] or asking.cancelled():
+            raise LedgerError(Code.CONNECTION_LOST, f"{node.address}: Deadline Exceeded")
+        return asking.result()
+
+    async def _ask_next(self, node: RemoteNode, seconds: float) -> set[TwinPath]:
+        paths, deadline = list(self._next.pop(node)[0]), Deadline(seconds)
+        if own := self._own_node():
+            try:
+                return await self._ask(own, paths, deadline, min(_OWN_SECONDS, seconds / 2))
+            except LedgerError:
+                self._own_spared_until = time.monotonic() + _SPARED_SECONDS
+        return await self._ask(node, paths, deadline, _OTHER_SECONDS)
+
+    def _own_node(self) -> RemoteNode | None:
+        """Returns a node of the own member, unless there is none or one has just failed."""
+        if time.monotonic() < self._own_spared_until:
+            return None
+        nodes = self._session.nodes
+        others = {each.address for each in nodes.endpoints if not self._session.is_own(each)}
+        return nodes.first(others)
+
+    async def _ask(
+        self, node: RemoteNode, paths: list[TwinPath], deadline: Deadline, step_seconds: float
+    ) -> set[TwinPath]:
+        """Returns the paths that are private by a node's word, after all acknowledged writes."""
+        limits, private = self._session.limits, set[TwinPath]()
+        questions = {each: self._null_for(*each) for each in paths}
+        left = [each for each, question in questions.items() if question is not None]
+        by_size = limits.max_transaction_bytes // _PATH_BYTES, limits.max_block_work // _PATH_WORK
+        most = max(1, min(_PATHS_AT_ONCE, limits.max_operations, *by_size) - 1)
+        try:
+            seconds = min(step_seconds, deadline.remaining)
+            newest = await node.ledger.GetReadHeight(pb.GetReadHeightRequest(), timeout=seconds)
+            request = pb.GetHeadRequest(min_height=newest.height)
+            await node.ledger.GetHead(request, timeout=min(step_seconds, deadline.remaining))
+            while left:
+                asked = left[:most]
+                # No twin has version 0. So no rules run, and no twins are in the answer.
+                last = operation_pb2.RetireTwin(twin_id=asked[0][0], expected_version=0)
+                operations = [questions[each] or b"" for each in asked]
+                operations.append(Operation(retire_twin=last).SerializeToString())
+                question = pb.SimulateRequest(operations=operations[: limits.max_operations])
+                receipt = (await node.ledger.Simulate(question, timeout=deadline.remaining)).receipt
+                if receipt.code == Code.PROPERTY_IS_PRIVATE:
+                    private.add(asked[receipt.failed_operation])
+                    del left[: receipt.failed_operation + 1]
+                else:
+                    del left[:most]
+        except Exception as error:  # a bad answer may raise anything
+            end_if_cancelled()
+            raise from_answer(error, node.address) from error
+        return private
+
+    def _null_for(self, twin_id: str, path: str) -> bytes | None:
+        """Returns the operation that sets a path to null; None if no twin can have that path."""
+        top, *segments = path.split("/")
+        depth = self._session.limits.max_path_depth
+        with suppress(LedgerError):
+            change = operation_pb2.PropertyChange(
+                path=names.path("/".join(segments[:depth]), depth), set=_NULL
+            )
+            if top == Section.DESIRED:
+                change.section = operation_pb2.SECTION_DESIRED
+            update = operation_pb2.UpdateTwin(twin_id=names.twin_id(twin_id), changes=[change])
+            return Operation(update_twin=update).SerializeToString()
+        return None
+
+
+async def _is_ordered(node: RemoteNode, transaction: SignedTransaction, deadline: Deadline) -> bool:
+    """Returns whether a node has a transaction in a block, so that sending it discloses nothing."""
+    request = pb.GetTransactionRequest(transaction_id=transaction.id)
+    answer = await node.ledger.GetTransaction(request, timeout=deadline.remaining)
+    return answer.status.HasField("receipt")

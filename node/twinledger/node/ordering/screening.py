@@ -1,0 +1,311 @@
+"""Keeps plain values of private properties out of blocks, and from other nodes.
+
+A transaction is *suspect* if it has a plain value at, above or below a path that is private, was
+erased, or is put by the transaction itself. A suspect is executed on an overlay. If it would take
+effect, as when an administrator makes a path public, it is admitted. Otherwise it is refused with
+the code of that execution, whatever the fault is: a block would publish the value all the same.
+
+Nearly every twin has no content, and the node remembers that, so a plain write costs one lookup in
+a set. Only a suspect waits until the node has executed all that was acknowledged.
+
+A node that lags does not know every private path. Three things make up for that:
+
+* a value whose path is in an unexecuted block of the log is suspect too (`lag.UnexecutedPuts`);
+* after a change of leader, or a sign of missed blocks, the node passes nothing on until it has
+  caught up and screened its pool again;
+* the leader, which knows every committed block, screens what is forwarded.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple, cast
+
+from twinledger.consortium.members import load_consortium
+from twinledger.execution.faults import OwnState
+from twinledger.execution.judge import BlockJudge
+from twinledger.execution.prepare import Prepared
+from twinledger.execution.results import Execution
+from twinledger.execution.transaction import Transaction
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Refusal
+from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.pool import Pending, Pool
+from twinledger.node.ordering.preparation import MAX_INLINE, MAX_INLINE_BYTES, Preparation
+from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.turns import Account, Line
+from twinledger.storage.chain.store import ChainStore
+from twinledger.twins import tallies
+from twinledger.twins.exposure import (
+    CARRIERS,
+    PlainValue,
+    PutPaths,
+    is_public,
+    kept_out,
+    meets_content,
+    plain_values,
+)
+from twinledger.v1.content_pb2 import PutContent
+
+_PLAIN_MAX: Final = 1 << 17
+"""The most twins and paths that are remembered to have no content."""
+_CATCH_UP_S: Final = 2.0
+_JUDGING_S: Final = 0.2
+"""The processor time after which no further suspect of a batch is executed. They reach no block,
+so nothing else would limit their cost.
+"""
+_RETRY_AFTER_US: Final = 200_000
+_AGAIN_AT_ONCE: Final = 256
+_AGAIN: Final = Account("screened again", "")
+_FOR_NOW: Final = frozenset(
+    {Code.NO_LEADER, Code.OVERLOADED, Code.HEIGHT_NOT_REACHED, Code.STOPPING}
+)
+"""The refusals of a suspect that could not be judged."""
+
+Refusals = dict[TransactionId, LedgerError]
+
+
+class Progress(NamedTuple):
+    """Counts the blocks that changed what is private, and the screenings of the whole pool."""
+
+    blocks: int = 0
+    screenings: int = 0
+
+
+@dataclass(slots=True)
+class _WithoutContent:
+    """The twins that never had content, and the paths of other twins that meet none."""
+
+    twins: set[TwinId] = field(default_factory=set)
+    paths: dict[TwinId, set[str]] = field(default_factory=dict)
+    _added: int = 0
+
+    def has(self, value: PlainValue) -> bool:
+        twin_id = value.twin_id
+        return twin_id in self.twins or value.change.rule_path in self.paths.get(twin_id, ())
+
+    def update(self, more: "_WithoutContent") -> None:
+        count = len(more.twins) + sum(map(len, more.paths.values()))
+        if self._added + count > _PLAIN_MAX:
+            self.twins, self.paths, self._added = set(), {}, 0
+        self._added += count
+        self.twins |= more.twins
+        for twin_id, paths in more.paths.items():
+            self.paths.setdefault(twin_id, set()).update(paths)
+
+    def forget(self, twin_ids: set[TwinId]) -> None:
+        self.twins -= twin_ids
+        for twin_id in twin_ids:
+            self.paths.pop(twin_id, None)
+
+
+@dataclass(slots=True, kw_only=True)
+class Screening:
+    """Finds the transactions that must reach no block. Used by the event loop only."""
+
+    chain: ChainStore
+    pool: Pool
+    preparation: Preparation
+    feed: "Feed[object]"
+    replica: Replica
+    reads: ReadHeights
+    now_s: Callable[[], float] = time.monotonic
+    progress: Progress = field(default_factory=Progress)
+    _without_content: _WithoutContent = field(default_factory=_WithoutContent)
+    _screened_under: tuple[int, str] | None = None
+    """The leadership under which the whole pool was last screened."""
+    _is_screening_pool: bool = False
+    _threads: Line = field(default_factory=lambda: Line(2))
+
+    async def refusals(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
+        """Returns the refusals of those that would expose a value, or cannot be judged now."""
+        puts = self.replica.unexecuted_puts.text
+        unknown = [each for each in prepared if not self._is_known_plain(each, puts)]
+        suspects = await self._suspects(unknown, puts, party) if unknown else []
+        if not suspects:
+            return {}
+        try:
+            await self._catch_up()
+            async with self._threads.turn(party):
+                return await asyncio.to_thread(self._judge, suspects, self.replica.clock.now_us())
+        except LedgerError as error:
+            if error.code not in _FOR_NOW:
+                raise
+            return {_transaction(each).id: error.with_traceback(None) for each in suspects}
+
+    def executed(self, execution: Execution) -> None:
+        """Takes note of a stored block."""
+        self.replica.unexecuted_puts.executed(execution.header.height)
+        if twin_ids := tallies.twins_with_changed_content(execution.tallies):
+            self._without_content.forget(twin_ids)
+            self.progress = self.progress._replace(blocks=self.progress.blocks + 1)
+
+    def admitted(self, screened_at: Progress) -> None:
+        """Has the pool screened again if its last screening overtook these transactions."""
+        now = self.progress
+        if now.blocks != screened_at.blocks and now.screenings != screened_at.screenings:
+            self._screened_under = None
+
+    @property
+    def holds_pool(self) -> bool:
+        """Whether nothing may be forwarded or proposed before `screen_pool` has returned."""
+        replica = self.replica
+        return (
+            self._is_screening_pool
+            or self._screened_under != replica.leadership
+            or (not replica.leads and replica.contact.is_broken(self.now_s()))
+        )
+
+    async def screen_pool(self) -> None:
+        """Catches up, and refuses the waiting transactions that would expose a value.
+
+        Raises:
+            LedgerError: it could not be done now.
+        """
+        leadership = self.replica.leadership
+        await self._catch_up()
+        self.progress = self.progress._replace(screenings=self.progress.screenings + 1)
+        self._screened_under, self._is_screening_pool = leadership, True
+        unjudged = await self.refuse_exposing(self.pool.unhanded())
+        self._is_screening_pool = False
+        if unjudged is not None:
+            self._screened_under = None
+            raise unjudged
+        self.replica.contact.restore()  # only now, so that a node that keeps lagging forwards too
+
+    async def refuse_exposing(self, pending: Sequence[Pending]) -> LedgerError | None:
+        """Refuses the pending transactions that would expose a value; no leader may have them.
+
+        Returns:
+            The reason why some could not be judged, if so. Those stay in the pool.
+        """
+        unjudged = None
+        for begin in range(0, len(pending), _AGAIN_AT_ONCE):
+            raws = [each.raw for each in pending[begin : begin + _AGAIN_AT_ONCE]]
+            prepared = await self.preparation.prepared(raws, _AGAIN)
+            for transaction_id, refusal in (await self.refusals(prepared, _AGAIN.party)).items():
+                if refusal.code in _FOR_NOW:
+                    unjudged = refusal
+                elif waiting := self.pool.get(transaction_id):
+                    self.pool.remove(transaction_id)
+                    self.preparation.forget([waiting.raw])
+                    self.feed.settle(transaction_id, refusal)
+            await asyncio.sleep(0)
+        return unjudged
+
+    def _is_known_plain(self, prepared: Prepared, puts: bytes | None) -> bool:
+        """Returns whether it is certain without the disk that a transaction is no suspect."""
+        if prepared.transaction is None:
+            return True
+        operations = prepared.transaction.operations
+        for operation in operations:
+            message = operation.kind.message
+            if message in CARRIERS:
+                twin_id = operation.value.twin_id
+                is_plain = twin_id in self._without_content.twins and (
+                    puts == b"" or not _may_hold(puts, twin_id)
+                )
+                if not is_plain and operation.value.changes:
+                    return False
+            elif message is PutContent and len(operations) > 1:
+                return False
+        return True
+
+    async def _suspects(
+        self, prepared: Sequence[Prepared], puts: bytes | None, party: Hashable
+    ) -> list[Prepared]:
+        blocks, learnt = self.progress.blocks, _WithoutContent()
+
+        def read() -> list[Prepared]:
+            return [each for each in prepared if self._is_suspect(each, puts, learnt)]
+
+        if len(prepared) <= MAX_INLINE and sum(len(p.raw) for p in prepared) <= MAX_INLINE_BYTES:
+            suspects = read()
+        else:
+            async with self._threads.turn(party):
+                suspects = await asyncio.to_thread(read)
+        if blocks == self.progress.blocks:  # or a twin may have got content since it was read
+            self._without_content.update(learnt)
+        return suspects
+
+    def _is_suspect(self, prepared: Prepared, puts: bytes | None, learnt: _WithoutContent) -> bool:
+        """Reads the disk, in any thread. `learnt` gains what it finds to be without content."""
+        operations = _transaction(prepared).operations
+        own_puts = PutPaths.of(operations) if len(operations) > 1 else None
+        for value in plain_values(operations):
+            twin_id = value.twin_id
+            if (
+                self._is_private(value, learnt)
+                or (own_puts and own_puts.meets(twin_id, value.change.rule_path))
+                or (puts != b"" and _may_hold(puts, twin_id) and _may_hold(puts, _top(value)))
+            ):
+                return True
+        return False
+
+    def _is_private(self, value: PlainValue, learnt: _WithoutContent) -> bool:
+        if self._without_content.has(value) or learnt.has(value):
+            return False
+        if not tallies.content_count(self.chain, value.twin_id):
+            learnt.twins.add(value.twin_id)
+        elif not meets_content(self.chain, value):
+            learnt.paths.setdefault(value.twin_id, set()).add(value.change.rule_path)
+        else:
+            return not is_public(self.chain, value)
+        return False
+
+    async def _catch_up(self) -> None:
+        """Waits until this node has executed all that was acknowledged to anybody."""
+        replica = self.replica
+        if replica.leads:
+            height = max(replica.core.commit, replica.first_index_led)
+        else:
+            height = await self.reads.height()
+        await self.feed.reached_within(height, _CATCH_UP_S)
+
+    def _judge(self, suspects: Sequence[Prepared], now_us: int) -> Refusals:
+        """Executes each that is still suspect as the only one of the next block, in a thread."""
+        refusals, judged, until_s = Refusals(), 0, time.thread_time() + _JUDGING_S
+        with self.chain.snapshot() as state:
+            height, agreed = state.applied_height or 0, load_consortium(state)
+            time_us, learnt = max(now_us, state.header(height).time_us), _WithoutContent()
+            for prepared in suspects:
+                transaction = _transaction(prepared)
+                if not self._is_suspect(prepared, b"", learnt) or state.seen(transaction.id):
+                    continue
+                if judged and time.thread_time() > until_s:
+                    detail = "too many transactions with values for private paths came at once"
+                    refusals[transaction.id] = LedgerError(Code.OVERLOADED, detail, _RETRY_AFTER_US)
+                    continue
+                judged, chain_id = judged + 1, self.preparation.chain_id
+                judge = BlockJudge(OwnState(state), height + 1, time_us, chain_id, agreed)
+                judge.execute(prepared)
+                if not judge.updates:  # a value that takes effect updates its twin
+                    refusals[transaction.id] = _refusal(judge.refusals[0])
+        return refusals
+
+
+def _refusal(rejection: Refusal) -> LedgerError:
+    """Returns the refusal for a rejection, whose detail may quote a value or a hidden twin.
+
+    That of PROPERTY_IS_PRIVATE has only the path, at which the authors may write.
+    """
+    code = Code(rejection.code)
+    subject = rejection.detail if code is Code.PROPERTY_IS_PRIVATE else ""
+    return kept_out(code, rejection.failed_operation or 0, subject)
+
+
+def _transaction(prepared: Prepared) -> Transaction:
+    return cast("Transaction", prepared.transaction)
+
+
+def _may_hold(puts: bytes | None, text: str) -> bool:
+    return puts is None or text.encode() in puts
+
+
+def _top(value: PlainValue) -> str:
+    """Returns the section and the first segment, which paths above and below it share."""
+    return f"{value.change.section}/{value.change.path.partition('/')[0]}"

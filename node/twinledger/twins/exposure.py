@@ -1,0 +1,109 @@
+"""Finds the plain values in a transaction that are meant for private properties.
+
+Execution rejects such a transaction, but a rejected transaction is in a block too, where every
+member reads it for ever. So nodes refuse it before that, and clients keep it from the nodes of
+other members. Nothing here is part of execution.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from google.protobuf.message import Message
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import CountedState
+from twinledger.twins import state_keys, tallies
+from twinledger.twins.operations.lifecycle import Change
+from twinledger.twins.operations.registry import ParsedOperation
+from twinledger.twins.records import Action
+from twinledger.v1 import content_pb2, operation_pb2
+
+CARRIERS: Final[frozenset[type[Message]]] = frozenset(
+    {operation_pb2.CreateTwin, operation_pb2.UpdateTwin, operation_pb2.MigrateTwin}
+)
+"""The operations that carry values of properties. Each has a `twin_id` and `changes`."""
+
+_KEPT_OUT: Final = "it was kept out of the blocks (operation {}, counted from 0)"
+_KEPT_OUT_END: Final = re.compile(re.escape(_KEPT_OUT).replace(r"\{\}", r"(\d{1,9})") + "$")
+
+
+class PlainValue(NamedTuple):
+    """A change that sets or increments a property, with the position of its operation."""
+
+    operation: int
+    twin_id: TwinId
+    change: Change
+
+
+def path_of(change: operation_pb2.PropertyChange) -> str:
+    """Returns a change's path, beginning with its section."""
+    is_desired = change.section == operation_pb2.SECTION_DESIRED
+    return f"{'desired' if is_desired else 'reported'}/{change.path}"
+
+
+def plain_values(operations: Sequence[ParsedOperation]) -> Iterator[PlainValue]:
+    """Yields the changes that have a value. A deletion has none, so it discloses nothing."""
+    for index, operation in enumerate(operations):
+        if operation.kind.message in CARRIERS:
+            for change in operation.value.changes:
+                if change.kind is not Action.DELETE:
+                    yield PlainValue(index, operation.value.twin_id, change)
+
+
+def meets_content(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether a private property, even an erased one, is at, above or below its path."""
+    twin_id, path = value.twin_id, value.change.rule_path
+    return any(tallies.meets_content(state, twin_id, path, erased=each) for each in (False, True))
+
+
+def is_public(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether its path has a public value, as it may again after an erasure."""
+    key = state_keys.property_key(value.twin_id, value.change.section, value.change.path)
+    return state.get(key) is not None
+
+
+class PutPaths:
+    """The paths that the operations of one transaction make private."""
+
+    def __init__(self, puts: Iterable[tuple[str, str]]) -> None:
+        """Takes the twin and the path of each put."""
+        self._paths = {f"{twin_id}/{path}" for twin_id, path in puts}
+        self._above = {above for each in self._paths for above in _at_and_above(each)}
+
+    @classmethod
+    def of(cls, operations: Sequence[ParsedOperation]) -> PutPaths:
+        """Returns those of parsed operations."""
+        puts = [each.value for each in operations if each.kind.message is content_pb2.PutContent]
+        return cls((each.twin_id, each.path) for each in puts)
+
+    def meets(self, twin_id: str, path: str) -> bool:
+        """Returns whether one of them lies at, above or below a path."""
+        if not self._paths:
+            return False
+        whole = f"{twin_id}/{path}"
+        return whole in self._above or not self._paths.isdisjoint(_at_and_above(whole))
+
+
+def _at_and_above(path: str) -> Iterator[str]:
+    while path:
+        yield path
+        path = path.rpartition("/")[0]
+
+
+def kept_out(code: Code, operation: int, subject: str = "") -> LedgerError:
+    """Returns the refusal of a transaction that would expose a value, and fail with `code`.
+
+    Clients recognize it by the end of its detail, since other refusals may have the same code.
+    """
+    ending = _KEPT_OUT.format(operation)
+    return LedgerError(code, f"{subject}; {ending}" if subject else ending)
+
+
+def kept_out_operation(error: LedgerError) -> int | None:
+    """Returns the failing operation that a refusal of `kept_out` names; None for other errors."""
+    ending = _KEPT_OUT_END.search(error.detail)
+    return int(ending[1]) if ending else None

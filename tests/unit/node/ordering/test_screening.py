@@ -1,0 +1,176 @@
+"""A node that lags behind a private write lets no plain value for its path pass."""
+
+import asyncio
+import os
+import time
+from pathlib import Path
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from scripts.benchmark.chain import ADMIN
+from tests.unit.client.looped import looped
+from tests.unit.node.ordering.test_submission import CALLER, World, world
+from twinledger.client import operations as op
+from twinledger.consensus import EntryKind, NodeId
+from twinledger.execution.results import Block
+from twinledger.ledger.block import encode_body
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.transaction import sign
+from twinledger.node.ordering import screening
+from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
+from twinledger.node.ordering.submission import Waiting
+
+PUT = op.put_content("a", "reported/x", bytes(range(32)), ["member:utility"])
+PLAIN = op.update_twin("a", set={"x": "secret"})
+
+
+def signed(here: World, *operations: op.Operation) -> bytes:
+    expires_at_us = time.time_ns() // 1000 + 600_000_000
+    return sign(here.chain.genesis.chain_id, [ADMIN], operations, expires_at_us, os.urandom(16))
+
+
+async def execute(here: World, *operations: op.Operation) -> None:
+    body = encode_body(time.time_ns() // 1000, [signed(here, *operations)])
+    (execution,) = here.chain.extend([(EntryKind.BLOCK, body)])
+    assert not execution.refusals
+    await here.submission.executed(execution)
+    here.node.feed.advance(execution.header.height)
+
+
+def leader_has_committed(here: World, height: int) -> AsyncMock:
+    """Returns the question for the leader's height, which has this answer."""
+    here.submission.screening.reads = Mock(height=(question := AsyncMock(return_value=height)))
+    return question
+
+
+async def status_of(here: World, *operations: op.Operation) -> Any:
+    ((_, status),) = await here.submission.submit([signed(here, *operations)], CALLER)
+    return status.code if isinstance(status, LedgerError) else status
+
+
+def logged(height: int, *raws: bytes) -> Any:
+    return Mock(index=height, payload=encode_body(1, raws), kind=EntryKind.BLOCK, term=1)
+
+
+@looped
+async def test_a_put_in_the_log_holds_up_only_the_values_for_its_path(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"))
+        question = leader_has_committed(here, 2)
+        here.node.replica.unexecuted_puts.logged([logged(2, signed(here, PUT))], Block.of)
+        assert await status_of(here, op.update_twin("a", set={"y": 1})) == Waiting()
+        question.assert_not_called()
+        waiting = asyncio.create_task(status_of(here, PLAIN))
+        await asyncio.sleep(0)
+        await execute(here, PUT)
+        assert await waiting is Code.PROPERTY_IS_PRIVATE
+
+
+@looped
+async def test_what_had_no_content_is_looked_at_again_after_a_put(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        leader_has_committed(here, 2)
+        await execute(here, op.create_twin("a"))
+        assert await status_of(here, PLAIN) == Waiting()
+        await execute(here, PUT)
+        assert await status_of(here, PLAIN) is Code.PROPERTY_IS_PRIVATE
+        assert await status_of(here, op.update_twin("a", delete=["x"])) == Waiting()
+        beside = op.update_twin("a", set={"y": 1})
+        assert await status_of(here, beside) == Waiting()
+        await execute(here, op.put_content("a", "reported/y", bytes(32), ["member:utility"]))
+        assert await status_of(here, beside) is Code.PROPERTY_IS_PRIVATE
+
+
+@looped
+async def test_a_node_that_lags_behind_an_erasure_does_not_refuse_by_it(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"), PUT)
+        leader_has_committed(here, 2)
+        waiting = asyncio.create_task(status_of(here, PLAIN))
+        await asyncio.sleep(0)
+        await execute(here, op.erase_content("a", "reported/x"))
+        assert await waiting == Waiting()
+
+
+@looped
+async def test_without_a_leader_a_suspect_is_refused_for_now(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"), PUT)
+        assert await status_of(here, PLAIN) is Code.NO_LEADER
+        assert await status_of(here, op.update_twin("a", set={"y": 1})) == Waiting()
+
+
+@looped
+async def test_a_follower_gives_the_leaders_refusal_once_it_sees_the_reason(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        leader_has_committed(here, 2)
+        await execute(here, op.create_twin("a"))
+        await status_of(here, PLAIN)
+        (forwarded,) = refused = here.node.pool.take(1, 10_000, 10_000)
+        outcomes: list[Any] = []
+        here.node.feed.subscribe(forwarded.id, outcomes.append)
+        await here.submission.recheck_refused(refused)
+        assert not outcomes  # the leader may be lying
+        await execute(here, PUT)
+        await here.submission.recheck_refused(refused)
+        assert [each.code for each in outcomes] == [Code.PROPERTY_IS_PRIVATE]
+        assert here.node.pool.oldest is None  # so no leader is blamed for it
+
+
+@looped
+async def test_a_new_leader_proposes_nothing_that_it_admitted_while_it_lagged(
+    tmp_path: Path,
+) -> None:
+    with world(tmp_path) as here:
+        node = here.node
+        node.proposer.screening = here.submission.screening
+        await execute(here, op.create_twin("a"))
+        assert await status_of(here, PLAIN) == Waiting()
+        node.take_block(b"of the leader before")
+        node.lead()
+        await execute(here, PUT)
+        before = node.core.last_index
+        node.proposer.wake()
+        await here.submission.screening.screen_pool()
+        node.proposer.wake()
+        assert (len(node.pool), node.core.last_index) == (0, before)
+        assert await status_of(here, op.update_twin("a", set={"y": 1})) == Waiting()
+        assert node.core.last_index == before + 1
+
+
+@looped
+async def test_a_batch_of_suspects_gets_only_so_much_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(screening, "_JUDGING_S", -1.0)
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"), PUT)
+        leader_has_committed(here, 1)
+        raws = [signed(here, PLAIN) for _ in range(3)]
+        refusals = await here.submission.take_forwarded(raws, NodeId("b"))
+        codes = [error.code for _, error in refusals]
+        assert codes == [Code.PROPERTY_IS_PRIVATE, Code.OVERLOADED, Code.OVERLOADED]
+
+
+def test_too_many_unexecuted_puts_make_every_path_suspect_until_they_are_executed() -> None:
+    puts = UnexecutedPuts()
+    puts.logged([logged(1, b"reported/x", b"plain"), logged(2, b"plain")], Block.of)
+    assert puts.text == b"reported/x"
+    puts.logged([logged(3, b"desired/" * 10_000)], Block.of)
+    texts = []
+    for height in (2, 3):
+        puts.executed(height)
+        texts.append(puts.text)
+    assert texts == [None, b""]
+
+
+def test_contact_stays_broken_after_a_silence_or_a_gap_until_the_node_has_caught_up() -> None:
+    contact = LeaderContact(silence_s=1)
+    for now_s, is_ahead in ((0.0, False), (2.0, False), (2.5, True)):
+        contact.heard(now_s, is_ahead=is_ahead)
+        contact.heard(now_s, is_ahead=False)
+        assert contact.is_broken(now_s)
+        contact.restore()
+        assert (contact.is_broken(now_s + 1), contact.is_broken(now_s + 1.1)) == (False, True)
