@@ -55,13 +55,13 @@ MIRROR: dict[Code, Entry] = {
     ),
     Code.DATABASE_NEWER: Entry(
         "A newer version of twinledger wrote the database, which was left as it is",
-        "Upgrade twinledger, or give this version an empty database.",
+        "Start the version that wrote it, or a newer one.",
         STATE,
     ),
     Code.DATABASE_OLDER: Entry(
         "An older version of twinledger wrote the database, which was left as it is",
-        "Start the mirror on an empty database, which it fills from its node. Keep the old one if "
-        "it holds history that the node has pruned.",
+        "Start the mirror, which migrates the database of any release. One from before release "
+        "1.0 cannot be migrated: keep it, and give the mirror an empty one.",
         STATE,
     ),
     Code.DATABASE_IN_USE: Entry(
