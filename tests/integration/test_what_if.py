@@ -94,7 +94,7 @@ def error_of(ledger: SyncLedger, *operations: Operation) -> str:
     return raised.value.summary
 
 
-@pytest.mark.parametrize("part", ["_prepared", "_twins"], ids=["executing", "rendering"])
+@pytest.mark.parametrize("part", ["_transaction", "_twins"], ids=["executing", "rendering"])
 def test_a_simulation_that_takes_too_long_is_ended(world: World, part: str) -> None:
     original, twin_id = getattr(simulating, part), f"slow{part}"
     world.admin.twins.create(twin_id, set={"flow": 1})

@@ -44,6 +44,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
+from twinledger.devnet import process
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.operation_pb2 import MigrateTwin
@@ -372,7 +373,7 @@ with connect_sync(node, profile=layout.profile, identity=layout.identity()) as l
     try:
         ledger.twins.update(twin, set={"vitals/pulse": secret})
     except LedgerError as error:
-        print(error.code)
+        print(type(error).__name__, error.code)
 """
 
 
@@ -382,6 +383,7 @@ def sources_of_1_0_0(folder: Path) -> Iterator[None]:
     paths = [str(unpack("1.0.0", folder) / each) for each in SOURCES]
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", os.pathsep.join(paths))
+        patch.setattr(process, "child_environment", os.environ.copy)
         yield
 
 
@@ -392,7 +394,7 @@ def test_the_sdk_of_1_0_0_gets_the_same_code(patient: Patient, tmp_path: Path):
         done = subprocess.run(
             [sys.executable, "-P", "-c", _OF_1_0_0, *arguments], capture_output=True, check=True
         )
-    assert done.stdout.split() == [b"PROPERTY_IS_PRIVATE"]
+    assert done.stdout.split() == [b"NotAccepted", b"PROPERTY_IS_PRIVATE"]
     patient.require_kept(*MEMBERS)
 
 
@@ -403,16 +405,20 @@ def test_a_follower_of_1_0_0_gets_it_into_no_block_and_gives_up_when_it_expires(
     holders, leader = patient.holders, leader_of(patient.holders)
     old = next(each for each in OTHERS if each != leader)
     holders.kill(old)
-    with sources_of_1_0_0(tmp_path):
-        asyncio.run(holders.devnet.up())
+    with sources_of_1_0_0(tmp_path):  # with -P it is not forked from this release
+        node = holders.devnet.layout.node(f"{old}-1")
+        holders.devnet.process(node).start(("-P", *process.PROGRAM))
+    asyncio.run(holders.devnet.up())
     try:
         with patient.at(old, discover=False) as ledger:
             ledger.twins.update(patient.id, set={"note": 1})
             short = ledger.sign(patient.plain(), lifetime_seconds=10)
             request = pb.SubmitRequest(transaction=short.raw, wait_for=pb.WAIT_FOR_NONE)
-            assert patient.call(old, "Submit", request).status.stage == pb.STAGE_PENDING
+            answer = patient.call(old, "Submit", request)
+            assert not isinstance(answer, LedgerError), answer
             ledger.twins.update(patient.id, set={"note": 2})
             until(lambda: ledger.transaction(short.id).stage is not Stage.PENDING)
+        assert "refused transactions that are valid here" in holders.log(old)
         patient.require_unpublished()
     finally:
         holders.kill(old)

@@ -1,8 +1,8 @@
 """A node in a test's hand: it follows a leader, and leads when the test says so."""
 
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 from tests.unit.consensus.cluster import quorum_proof
 from tests.unit.node.callbacks import peer_callbacks, replica_callbacks
@@ -72,13 +72,12 @@ class Led:
             limits=Limits,
             callbacks=replica_callbacks(leadership_changed=self._leadership_changed),
         )
-        self.screening: Any = SimpleNamespace(holds_pool=False)
         self.proposer = Proposer(
             pool=self.pool,
             replica=self.replica,
             limits=Limits,
             feed=self.feed,
-            screening=self.screening,
+            screening=Mock(holds_pool=False),
             recheck_refused=settle_nothing,
         )
 

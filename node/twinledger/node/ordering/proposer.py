@@ -236,11 +236,13 @@ class Proposer:
                     task.add_done_callback(self._ended)
 
     async def _screen_pool(self) -> None:
+        leadership = self.replica.leadership
         try:
             await self.screening.screen_pool()
         except LedgerError as error:
             logger.debug("could not screen the pool", extra={"reason": error.summary})
-            await asyncio.sleep(_RETRY_S)
+            if leadership == self.replica.leadership:  # a new leader is asked at once
+                await asyncio.sleep(_RETRY_S)
         self.wake()
 
     def _propose(self) -> None:
