@@ -1,0 +1,13 @@
+"""The sources of each release."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.integration.releases.programs import RELEASES, unpack
+from tests.postgres import postgres  # noqa: F401
+
+
+@pytest.fixture(scope="session", params=RELEASES)
+def release(request, tmp_path_factory) -> Path:
+    return unpack(request.param, tmp_path_factory.mktemp("release"))

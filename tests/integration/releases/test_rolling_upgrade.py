@@ -1,0 +1,55 @@
+"""Four nodes of a release are upgraded one by one, while its clients write and read throughout."""
+
+import asyncio
+from pathlib import Path
+
+from tests.integration.accounts import WITHIN_S, same_head
+from tests.integration.releases.programs import ROOT, Program, program
+from tests.user import until
+from twinledger.devnet.control import Devnet, take_down
+
+CALLERS = ("count", "record", "keep_private")
+ROUNDS = 3
+
+
+def go_on(client: Program) -> None:
+    """Waits until every caller has written and read some more."""
+    before, _ = client.call("load_progress")
+
+    def has_gone_on() -> bool:
+        done, errors = client.call("load_progress")
+        assert not errors
+        return all(done.get(each, 0) >= before.get(each, 0) + ROUNDS for each in CALLERS)
+
+    until(has_gone_on, "more writes and reads")
+
+
+def nodes_of(sources: Path, devnet: Devnet) -> int:
+    environments = (
+        Path(f"/proc/{devnet.process(node).pid}/environ").read_text()
+        for node in devnet.layout.nodes
+    )
+    return sum(f"{sources}/node" in each for each in environments)
+
+
+def test_nodes_are_upgraded_one_by_one_and_no_call_of_a_released_client_fails(release, tmp_path):
+    with program(release, tmp_path) as old, program(ROOT, tmp_path) as new:
+        try:
+            old.run("devnet up --nodes 4 --dir D --detach --no-mirror")
+            devnet = Devnet.open(tmp_path / "D")
+            old.call("start_load")
+            go_on(old)
+            for upgraded, node in enumerate(devnet.layout.nodes):
+                assert nodes_of(release, devnet) == 4 - upgraded
+                old.run(f"node drain --node {node.name} --timeout {WITHIN_S}")
+                new.run(f"devnet restart {node.name} --dir D")
+                go_on(old)
+            assert nodes_of(release, devnet) == 0
+            done, errors = old.call("stop_load")
+            assert not errors
+            asyncio.run(same_head(devnet.layout))
+            for twin in CALLERS:
+                code, (newest,) = new.ask(f"twin get {twin}")
+                assert (code, newest["version"]) == (0, 1 + done[twin])
+        finally:
+            take_down(tmp_path / "D")

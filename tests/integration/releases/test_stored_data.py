@@ -1,0 +1,351 @@
+"""What a release stored opens whole in this code, and gives the same answers.
+
+The release itself writes everything, answers the questions, and stops. Then this code takes over.
+"""
+
+import asyncio
+import hashlib
+import shutil
+import sqlite3
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+import requests
+
+from tests.integration.accounts import same_head
+from tests.integration.releases import story
+from tests.integration.releases.programs import ROOT, Program, program
+from tests.postgres import DATABASES, Postgres, find_programs
+from tests.unit.mirror.database.story import execute
+from tests.user import WITHIN_S, until
+from twinledger.connectors.store import Store
+from twinledger.devnet.control import take_down
+from twinledger.devnet.layout import Layout
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.writing import Writer
+from twinledger.storage.folder.migrations import FORMAT
+
+SNAPSHOT_HEIGHT = 1200
+"""A node keeps the 1,024 blocks before its snapshot, so this leaves it none of the old twins'."""
+PRUNING = f'snapshot_every = {SNAPSHOT_HEIGHT}\nkeep_blocks = 1\narchive = "utility/admin"\n'
+NODES = ("utility-1", "maintenance-1")
+USERS_OWN = """CREATE SCHEMA own; CREATE VIEW own.means AS SELECT mean FROM v_totals;
+    GRANT SELECT ON v_totals TO pg_monitor"""
+
+
+@dataclass
+class Site:
+    """The folder in which a release has worked, and what it answered there."""
+
+    folder: Path
+    databases: dict[str, str]
+    server: Postgres | None = None
+    height: int = 0
+    """The last block with a transaction."""
+    answers: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def layout(self) -> Layout:
+        return Layout.load(self.folder / "D")
+
+    def options(self, kind: str) -> str:
+        return f"--dir {kind} --database {self.databases[kind]}"
+
+    @contextmanager
+    def mirrors(self, user: Program) -> Iterator[dict[str, str]]:
+        with ExitStack() as stack:
+            yield {
+                kind: stack.enter_context(
+                    user.mirror(f"{self.options(kind)} --node utility-1 --require-login")
+                )
+                for kind in self.databases
+            }
+
+    def catch_up(self, mirrors: dict[str, str]) -> None:
+        height = asyncio.run(same_head(self.layout))
+        for url in mirrors.values():
+            until(partial(is_served, f"{url}/api/v1/blocks/{height}"), "the mirror")
+
+    def ask(self, user: Program, mirrors: dict[str, str]) -> dict[str, Any]:
+        """Returns the answers of the nodes and the mirrors, by question."""
+        self.catch_up(mirrors)
+        answers = {line: user.ask(line) for line in story.node_questions(self.height)}
+        for kind, url in mirrors.items():
+            for path in story.rest_questions(self.height):
+                answers |= {f"{kind} {n} {path}": get(url + path, n) for n in story.LOGINS}
+            line = f"prediction list old-pump {self.options(kind)}"
+            answers[f"{kind} predictions"] = user.ask(line)
+            answers[f"{kind} tables"] = tables(self.databases[kind], self.height)
+        return answers
+
+    def verify(self, user: Program, pattern: str) -> dict[str, Any]:
+        chain = f"--chain-id {self.layout.chain_id.hex()}"
+        files = sorted(each.name for each in self.folder.glob(pattern))
+        return {name: user.ask(f"verify {name} {chain}") for name in files}
+
+
+def get(url: str, login: str = "ana") -> tuple[int, Any]:
+    with requests.Session() as session:
+        session.trust_env = False
+        answer = session.get(url, auth=(login, story.PASSWORD), timeout=WITHIN_S)
+    if "json" in answer.headers["content-type"]:
+        return answer.status_code, answer.json()
+    return answer.status_code, hashlib.sha256(answer.content).hexdigest()
+
+
+def is_served(url: str) -> bool:
+    return get(url)[0] == 200
+
+
+def connected(url: str) -> closing[Any]:
+    return closing(psycopg.connect(url) if "://" in url else sqlite3.connect(url))
+
+
+def structure(url: str) -> dict[str, Any]:
+    """Returns a database's tables, columns, indexes and views, as its own catalogue has them."""
+    if "://" in url:
+        queries = [
+            """SELECT table_name || '.' || column_name, data_type, is_nullable, collation_name
+            FROM information_schema.columns WHERE table_schema = 'public'""",
+            "SELECT indexname, indexdef FROM pg_indexes WHERE schemaname = 'public'",
+            "SELECT viewname, definition FROM pg_views WHERE schemaname = 'public'",
+        ]
+    else:
+        queries = [
+            """SELECT m.name || '.' || c.name, c.type, c."notnull", c.dflt_value, c.pk
+            FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.name NOT LIKE 'sqlite%'""",
+            "SELECT name, sql FROM sqlite_master WHERE type != 'table'",
+            "SELECT 'application id', application_id FROM pragma_application_id",
+        ]
+    with connected(url) as database:
+        return {name: rest for query in queries for name, *rest in database.execute(query)}
+
+
+def tables(url: str, height: int) -> dict[str, dict[str, list[str]]]:
+    """Returns each column of each table and view, without the empty blocks of later starts."""
+    names = {name.partition(".")[0] for name in structure(url) if "." in name} - {"mirror"}
+    content = {}
+    with connected(url) as database:
+        for name in sorted(names):
+            cursor = database.execute(f"SELECT * FROM {name}")
+            columns = [each[0] for each in cursor.description]
+            rows = [dict(zip(columns, row, strict=True)) for row in cursor]
+            rows = [row for row in rows if (row.get("height") or 0) <= height]
+            rows.sort(key=lambda row: repr([*row.values()]))
+            content[name] = {column: [repr(row[column]) for row in rows] for column in columns}
+    return content
+
+
+def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str]:
+    """Yields what the new answer lacks or says otherwise.
+
+    It may have further fields, other words in an error, and a greater height: a start adds a block.
+    """
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key in old.keys() - {"message", "next_step"}:
+            before, after = old[key], new.get(key, "(absent)")
+            if not (key == "height" and type(before) is int and newest <= before <= after):
+                yield from differences(before, after, newest, f"{path}.{key}")
+    elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
+        for index, pair in enumerate(zip(old, new, strict=True)):
+            yield from differences(*pair, newest, f"{path}[{index}]")
+    elif repr(old) != repr(new):
+        yield f"{path}: {old!r:.200} became {new!r:.200}"
+
+
+def fill(site: Site, release: Path) -> None:
+    with program(release, site.folder, seconds_ago=7200) as user:
+        story.found_consortium(user, site.folder)
+        story.make_twins(user, "old")
+        story.make_proofs(user, "old")
+        user.run("node backup --node utility-1 first-backup\n devnet down")
+    with program(release, site.folder) as user:
+        user.run("devnet up --dir D --detach --no-mirror")
+        for kind in site.databases:
+            for name, identity in story.LOGINS.items():
+                user.run(f"mirror login add {name} {identity} --dir {kind}", story.PASSWORD)
+        with site.mirrors(user) as mirrors:
+            site.catch_up(mirrors)
+            for node in NODES:
+                start_pruning(site.folder / "D/nodes" / node / "node.toml")
+                user.run(f"devnet restart {node} --dir D")
+            user.call("grow", SNAPSHOT_HEIGHT)
+            story.make_twins(user, "new")
+            user.call("use_outbox", ["new-tank", "missing"], [*range(10)], {"line": 10}, True)
+            story.make_proofs(user, "new")
+            site.height = asyncio.run(same_head(site.layout))
+            until(lambda: user.ask("block get 3")[0] == 1, "pruning")
+            user.run("node backup --node utility-1 backup")
+            site.answers = site.ask(user, mirrors)
+        user.run("devnet kill maintenance-1 --dir D\n devnet down")
+        user.call("use_outbox", ["new-tank"], [*range(10, 30)], {"line": 30}, False)
+        site.answers["outbox"] = user.call("outbox_status")
+        site.answers["proofs"] = site.verify(user, "*.proof")
+
+
+def start_pruning(settings: Path) -> None:
+    text = settings.read_text()
+    assert "[storage]" not in text
+    own = PRUNING if "utility" in settings.parent.name else PRUNING.rpartition("archive")[0]
+    settings.write_text(f"{text}\n[storage]\n{own}")
+
+
+@pytest.fixture(scope="module")
+def site(release, tmp_path_factory) -> Iterator[Site]:
+    """What the release left. Without PostgreSQL the tests of its mirror skip, and no others."""
+    folder = tmp_path_factory.mktemp("site")
+    made = Site(folder, {"sqlite": str(folder / "sqlite/mirror.sqlite")})
+    with ExitStack() as stack:
+        if programs := find_programs():
+            made.server = stack.enter_context(closing(Postgres(programs)))
+            made.databases["postgresql"] = made.server.new_database()
+        stack.callback(take_down, folder / "D")
+        fill(made, release)
+        if made.server:
+            execute(made.databases["postgresql"], USERS_OWN)
+        for node in NODES:
+            shutil.copytree(folder / "D/nodes" / node, folder / "released" / node)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def user(site) -> Iterator[Program]:
+    """This code, in the release's folder."""
+    with program(ROOT, site.folder) as current:
+        yield current
+
+
+@pytest.fixture(scope="module")
+def answers(site: Site, user: Program) -> dict[str, Any]:
+    """What this code answers. Its nodes go on running."""
+    checks = {kind: user.ask(f"mirror check {site.options(kind)}") for kind in site.databases}
+    user.run("devnet up --dir D --detach --no-mirror")
+    with site.mirrors(user) as mirrors:
+        return site.ask(user, mirrors) | {"checks": checks}
+
+
+def changed(site: Site, answers: dict[str, Any], questions: list[str]) -> list[str]:
+    assert questions
+    return [*differences({q: site.answers[q] for q in questions}, answers, site.height)]
+
+
+def require(site: Site, kind: str) -> None:
+    if kind not in site.databases:
+        pytest.skip("PostgreSQL is not installed: sudo apt-get install postgresql")
+
+
+def test_the_release_has_stored_something_of_every_kind(site):
+    stored = site.answers["sqlite tables"]
+    assert [name for name, columns in stored.items() if not all(columns.values())] == []
+    assert site.answers["block get 3"][1][0]["code"] == "PRUNED"
+    assert site.answers["twin history old-tank"][1][0]["code"] == "PRUNED"
+    assert site.answers["sqlite ana /api/v1/twins/old-tank/history"][0] == 200
+    assert [*site.folder.glob("released/utility-1/data/snapshots/*")]
+    failures = [q for q in story.node_questions(site.height) if site.answers[q][0]]
+    assert {site.answers[q][1][0]["code"] for q in failures} == {"PRUNED"}
+    assert {site.answers[f"sqlite ana {q}"][0] for q in story.rest_questions(site.height)} == {200}
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_each_record_of_a_data_folder_is_what_this_code_derives_from_its_log(site, user, node):
+    """The audit migrates a copy, executes its log again, and compares every record and index."""
+    code, (report,) = user.ask(f"node audit released/{node}/data")
+    assert (code, report["findings"]) == (0, [])
+    assert report["to_height"] >= site.height
+
+
+def test_the_nodes_give_the_same_answers(site, answers):
+    assert changed(site, answers, story.node_questions(site.height)) == []
+
+
+def test_private_values_and_files_are_still_held_by_each_member(site, user, answers):
+    for age in story.AGES:
+        for node in NODES:
+            asker = f"--as {node.removesuffix('-1')}/admin --node {node}"
+            assert story.SECRET in user.run(f"twin get {age}-tank {asker}")
+            user.run(f"twin fetch {age}-tank manual.bin --out copy.bin --force {asker}")
+            assert (site.folder / "copy.bin").read_bytes() == story.FILE
+
+
+@pytest.mark.parametrize("kind", DATABASES)
+def test_a_mirror_keeps_its_logins_and_its_pruned_blocks_and_answers_the_same(site, answers, kind):
+    require(site, kind)
+    assert changed(site, answers, [q for q in site.answers if q.startswith(kind)]) == []
+    code, (report,) = answers["checks"][kind]
+    assert (code, report["findings"]) == (0, [])
+
+
+@pytest.mark.parametrize("kind", DATABASES)
+def test_a_migrated_mirror_has_the_tables_of_a_new_one(site, answers, kind, tmp_path):
+    """If this fails, `schema` or `views` has changed without a migration that does the same."""
+    require(site, kind)
+    url = site.server.new_database() if site.server and kind != "sqlite" else f"{tmp_path}/new"
+    with closing(Database.open(url)) as database:
+        Writer(database, site.layout.chain_id).close()
+    assert structure(site.databases[kind]) == structure(url)
+
+
+def test_a_users_view_and_grant_outlast_the_migration(site, answers):
+    require(site, "postgresql")
+    with connected(site.databases["postgresql"]) as database:
+        assert database.execute("SELECT count(*) FROM own.means").fetchone()[0] > 0
+        granted = "SELECT has_table_privilege('pg_monitor', 'v_totals', 'SELECT')"
+        assert database.execute(granted).fetchone() == (True,)
+
+
+def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
+    proofs = site.answers["proofs"]
+    assert {code for code, _ in proofs.values()} == {0}
+    assert len(proofs) == 16
+    assert [*differences(proofs, site.verify(user, "*.proof"), site.height)] == []
+    story.make_proofs(user, "later")
+    with program(release, site.folder) as auditor:
+        assert [code for code, _ in site.verify(auditor, "later-*.proof").values()] == [0] * 8
+
+
+def test_the_outbox_sends_what_waited_and_remembers_what_it_had(site, user, answers, tmp_path):
+    stored = site.answers["outbox"]
+    assert (stored["waiting"], stored["recorded"], stored["rejected"]) == (20, 10, 10)
+    mark = user.call("use_outbox", ["new-tank"], [*range(30)], {}, True)
+    assert mark == 30
+    assert user.call("outbox_status") == stored | {"waiting": 0, "recorded": 30, "repeats": 30}
+    _, (samples,) = user.ask("twin samples new-tank level")
+    assert samples["values"] == [n / 4 for n in range(30)]
+    Store(tmp_path / "new", site.layout.chain_id, "utility/admin", 1).close()
+    assert structure(str(site.folder / "plant.outbox")) == structure(str(tmp_path / "new"))
+
+
+def test_backups_are_restored_and_extended(site, user, answers):
+    user.run("""
+        node restore first-backup --id utility-2 --dir restored/first
+        node audit restored/first
+        twin create after-the-upgrade
+        node backup --node utility-1 backup
+    """)
+    statement = "consortium recover statement --key D/keys/utility.admin.key"
+    heights = []
+    for backup in ("first-backup", "backup"):  # this executes it, and checks its certificates
+        code, (stated,) = user.ask(f"{statement} --data {backup} --out {backup}.statement")
+        assert code == 0, stated
+        heights.append(stated["committed_height"])
+    assert 0 < heights[0] < site.height < heights[1]
+
+
+def test_the_release_reads_a_data_folder_of_its_format_and_refuses_any_other(
+    site, user, answers, release
+):
+    """If this fails, what a node stores has changed, and its format has not. It ends the nodes."""
+    user.run("twin set new-tank last=1 secret=2 --for member:maintenance\n devnet down")
+    released = (site.folder / "released/utility-1/data/folder").read_text()
+    with program(release, site.folder) as earlier:
+        code, (report,) = earlier.ask("node audit D/nodes/utility-1/data")
+    if f"format {FORMAT.version}\n" in released:
+        assert (code, report["findings"]) == (0, [])
+    else:
+        assert f"says 'format {FORMAT.version}'" in str(report["findings"])
