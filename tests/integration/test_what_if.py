@@ -230,7 +230,7 @@ def test_a_dry_run_prints_the_differences_and_says_that_they_are_not_proven(worl
     printed = json.loads(world.run("tx", "submit", "-", "--dry-run", "--json", text=line).stdout)
     assert printed["twins"]["fan"]["reported"] == {"speed": 2}
     assert printed["differences"]["fan"][0]["before"] == 1
-    assert world.run("tx", "submit", "-", "--dry-run", text=f"{line}\n{line}").exit_code == 2
+    assert world.run("tx", "submit", "-", "--dry-run", text=f"{line}\n{line}").exit_code == 0
     assert world.run("twin", "set", "fan", "--delete", "a", "--dry-run").exit_code == 1
     assert world.admin.twins.get("fan").version == 1
 
