@@ -10,7 +10,7 @@ import pytest
 from tests.integration.connectors.in_process import Run, connector, until
 from tests.integration.connectors.plant import SIGNER, settings_file
 from tests.integration.devnets import running_devnet
-from tests.mosquitto import Broker, Device, Mosquitto, find_program
+from tests.mosquitto import DEADLINE_S, Broker, Device, Mosquitto, find_program
 from twinledger.client import Code, connect, connect_sync
 from twinledger.connectors.mqtt import publishing
 from twinledger.connectors.mqtt.settings import Settings, load
@@ -48,8 +48,9 @@ def settings_of(broker: Broker, layout: Layout, more: str) -> Settings:
 
 async def topics_until_command(device: Device) -> set[str]:
     topics: set[str] = set()
-    while "ledger/c/command" not in topics:
-        topics.add((await asyncio.to_thread(device.receive)).topic)
+    async with asyncio.timeout(DEADLINE_S):
+        while "ledger/c/command" not in topics:
+            topics.add((await asyncio.to_thread(device.receive)).topic)
     return topics
 
 
