@@ -13,6 +13,7 @@ import pytest
 from tests.integration.pages import DOCS
 from tests.integration.single_node import SingleNode
 from tests.lengths import only_full
+from twinledger.client.operations import create_twin
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey
 from twinledger.storage.disk.failure import FailureExit
@@ -184,3 +185,10 @@ def test_systemd_restarts_a_node_only_after_failures_that_may_pass():
     unit = (DOCS / "operations/systemd/twinledger.service").read_text()
     (codes,) = re.findall(r"^RestartPreventExitStatus=(.*)", unit, re.MULTILINE)
     assert set(map(int, codes.split())) == {EX_DATAERR, FailureExit.BROKEN, EX_CONFIG}
+
+
+def test_a_node_starts_with_a_genesis_file_that_was_mailed(tmp_path: Path) -> None:
+    node, genesis = SingleNode(tmp_path), tmp_path / "genesis.json"
+    genesis.write_bytes(b"\xef\xbb\xbf" + genesis.read_bytes().replace(b"\n", b"\r\n"))
+    with node:
+        assert node.outcome(node.transaction(create_twin("pump"))) == "COMMITTED"

@@ -15,6 +15,7 @@ from twinledger.arguments.checking import checked, checked_methods
 from twinledger.arguments.forms import Count, Time
 from twinledger.client.wire import microseconds, request
 from twinledger.files import durable
+from twinledger.files.text import as_written
 from twinledger.ledger.content.header import read_chunks
 from twinledger.ledger.content.reference import content_path
 from twinledger.ledger.errors import Code, LedgerError
@@ -218,7 +219,7 @@ class TrustedHead:
         Raises:
             LedgerError: as `verify` does; PROOF_NOT_ANCHORED if the file proves something else.
         """
-        return cls(trusted_head(Path(path).read_bytes()))
+        return cls(trusted_head(as_written(Path(path).read_bytes(), trusted_head)))
 
     @property
     def size(self) -> int:

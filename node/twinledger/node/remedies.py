@@ -3,10 +3,9 @@
 from pathlib import Path
 from typing import Final
 
-from twinledger.consortium.files.join_file import JoinFile
 from twinledger.credentials.node_keys import transport_files
 from twinledger.files import paths
-from twinledger.files.user_files import read_file
+from twinledger.files.signed_files import load_join
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -92,7 +91,7 @@ def commands_to_initialise(config: Path) -> str:
     try:
         if paths.exists(config) or paths.exists(folder / "data"):
             return ""
-        (node,) = JoinFile.parse(read_file(join, Code.JOIN_INVALID)).member.nodes
+        (node,) = load_join(join).member.nodes
     except (LedgerError, OSError):
         return ""  # no folder of `join init`: the path is simply wrong
     founding = Step.INIT_FOUNDING_NODE.inline(node_id=node.node_id, folder=folder)

@@ -7,7 +7,6 @@ from typing import Any, Self, TypeAlias
 
 from twinledger.consensus import NodeId, Term
 from twinledger.consortium.files.genesis import Genesis, chain_id
-from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile
@@ -16,7 +15,7 @@ from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
 from twinledger.execution.step import genesis_block, limits_of
-from twinledger.files.user_files import read_file
+from twinledger.files.signed_files import genesis_bytes, load_join, load_recovery
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
@@ -165,7 +164,7 @@ class Resources:
 
 def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:
     path = configuration.node.genesis
-    raw = read_file(path, Code.CONFIG_INVALID)
+    raw = genesis_bytes(path, Code.CONFIG_INVALID)
     if chain_id(raw) != folder.chain_id:
         raise LedgerError(
             Code.GENESIS_MISMATCH, f"{path} is not the genesis this data folder was made with"
@@ -190,7 +189,7 @@ def _pending_recovery(
     path = configuration.node.recovery
     if path is None:
         return None
-    recovery = RecoveryFile.parse(read_file(path, Code.CONFIG_INVALID))
+    recovery = load_recovery(path, Code.CONFIG_INVALID)
     if recovery.chain_id != chain_id:
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"{path} is of another chain")
     return recovery if recovery.epoch > consortium.epoch else None
@@ -229,5 +228,5 @@ def _record_of(
 
 
 def _joining(path: Path) -> Nodes:
-    member = JoinFile.parse(read_file(path, Code.CONFIG_INVALID)).member
+    member = load_join(path, Code.CONFIG_INVALID).member
     return [(member.name, record) for record in member.nodes]

@@ -15,7 +15,7 @@ WITHOUT_TRANSACTIONS = """
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
     twin watch, tx prove, tx status, verify
 """
-WITH_THEIR_OWN_SIGNERS = "connect, demo, devnet, node rotate-key"
+WITH_THEIR_OWN_SIGNERS = "connect, demo, devnet"
 
 
 def test_a_command_takes_further_signers_unless_it_is_listed_as_needing_none() -> None:

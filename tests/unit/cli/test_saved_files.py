@@ -12,7 +12,7 @@ from tests.unit.cli.test_operator_verbs import join
 from tests.unit.cli.test_tx import UPDATE
 from tests.unit.client.fake_node import FakeNode
 from tests.unit.proofs.cases import cases, until_the_second_change
-from twinledger.client import Identity, Profile
+from twinledger.client import Identity, Profile, TrustedHead
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.files.settings import Section, read_settings
 from twinledger.files.signed_files import load_statement
@@ -150,6 +150,8 @@ def test_proofs_and_evidence(run: Run, talk: Run, node: FakeNode, form: Form) ->
     head = ("--trusted-head", saved("head.proof", form, case.head))
     assert json_of(run, "verify", saved("a.proof", form, case.raw), *head)["proven"]
     assert run("verify", saved("a.proof", form, case.raw + b"x"), *head).exit_code == 1
+    assert case.head
+    assert TrustedHead.load("head.proof") == TrustedHead.load(saved("as.written", bytes, case.head))
     file = saved("a.evidence", form, MAKER.encode())
     json_of(talk, "consortium", "evidence", "submit", "--file", file)
     assert submitted(node) == MAKER.encode()

@@ -92,7 +92,8 @@ def _given_password(name: str) -> str:
         prompt = f"Password for {name} (at least {logins.PASSWORD_LENGTH_MIN} characters)"
         return str(click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True))
     try:
-        return sys.stdin.buffer.readline(8 * logins.PASSWORD_LENGTH_MAX).decode().rstrip("\r\n")
+        line = sys.stdin.buffer.readline(8 * logins.PASSWORD_LENGTH_MAX)
+        return line.decode("utf-8-sig").rstrip("\r\n")
     except UnicodeDecodeError:
         raise click.UsageError("the password on standard input is not UTF-8") from None
 

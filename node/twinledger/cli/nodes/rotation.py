@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, valid_days_option
 from twinledger.cli.shell.output import print_json, wants_json
@@ -39,7 +39,7 @@ twinledger node rotate-key --config node/node.toml --profile admin.toml --witnes
     help="Replace the log key, with which the node signs the log that it serves over HTTP.",
 )
 @valid_days_option
-@connection_options
+@writing_options
 def rotate_key(
     config: Path,
     drop_old: bool,

@@ -133,7 +133,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.SIGN_OFF_MISSING: Entry(
         "This change needs the signatures of several parties, and too few have signed",
-        "Let as many of them as the message says sign the same transaction, as its authors.",
+        "Let as many of them as the message says sign the same transaction: with --also-sign KEY "
+        "on the command line, or as its authors in the SDK.",
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(

@@ -12,6 +12,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from twinledger.files import paths
+
 
 class WriteAheadLogs:
     """The `*.log` files of one open LevelDB. Only for the thread that writes.
@@ -77,4 +79,4 @@ class WriteAheadLogs:
 
 
 def _is_log(path: Path) -> bool:
-    return path.suffix == ".log" and path.stem.isdecimal() and path.is_file()
+    return path.suffix == ".log" and path.stem.isdecimal() and paths.is_file(path)
