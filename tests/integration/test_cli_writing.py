@@ -163,3 +163,21 @@ def test_a_program_with_the_former_names_of_the_sdk_runs(devnet: Path) -> None:
         with pytest.raises(client.LedgerError) as raised:
             ledger.submit(former.operations.delete_rule("former-1", "member:sensors"))
         assert raised.value.code is former.Code.RULE_NOT_FOUND
+
+
+def test_codes_stay_texts_by_the_model_or_an_option_and_else_get_a_warning(run: Run) -> None:
+    contents = [{"@type": "Telemetry", "name": "code", "schema": "string"}]
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Drive;1", "contents": contents}
+    Path("drive.json").write_text(json.dumps(model | {"@type": "Interface"}))
+    Path("codes.csv").write_text("2025-04-07T06:00Z,0071\n2025-04-07T06:01Z,4E21\n")
+    json_of(run, "model", "add", "drive.json")
+    for twin, model_id, options, expected in (
+        ("drive-1", "dtmi:utility:Drive;1", (), ["0071", "4E21", "0072"]),
+        ("drive-2", "", ("--text",), ["0071", "4E21", "0072"]),
+        ("drive-3", "", (), [71, 4e21, 72]),
+    ):
+        json_of(run, "twin", "create", twin, "--model", model_id)
+        for source in (("--csv", "codes.csv"), ("0072",)):
+            answer = json_of(run, "twin", "record", twin, "code", *source, *options)
+            assert ("was read as the number 7" in str(answer)) == (twin == "drive-3")
+        assert json_of(run, "twin", "samples", twin, "code")["values"] == expected

@@ -9,8 +9,8 @@ import json
 import math
 import re
 import sys
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -28,6 +28,8 @@ from twinledger.ledger.untrusted import shortened
 _INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
 """More than JSON's numbers, because spreadsheets and loggers write more."""
+_CODE: Final = re.compile(r"0\d+|\d+[Ee]\d+", re.ASCII)
+"""A number that may be meant as a code, such as 0071 or 4E21."""
 _BEFORE_FORMULA: Final = re.compile(r";(?= *[=+\-@])")
 """A spreadsheet that splits at semicolons would begin a cell here, whatever the quotes say."""
 _WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
@@ -41,6 +43,7 @@ class SampleFile:
         name: What errors call the file.
         times_us: The times, microseconds since 1970.
         values: The values.
+        texts: The values as they were written.
         lines: The number of each sample's line, from 1.
         zoneless: Whether any time had no zone, and was read as UTC.
     """
@@ -48,19 +51,32 @@ class SampleFile:
     name: str
     times_us: list[int] = field(default_factory=list)
     values: list[PropertyValue] = field(default_factory=list)
+    texts: list[str] = field(default_factory=list)
     lines: list[int] = field(default_factory=list)
     zoneless: bool = False
 
+    @property
+    def numerals(self) -> list[str]:
+        """The values that were read as numbers, as they were written."""
+        return [text for text, v in zip(self.texts, self.values, strict=True) if _is_number(v)]
 
-def read_samples(path: Path) -> SampleFile:
+    def as_texts(self) -> "SampleFile":
+        """Returns the same samples, with each number as the text that was written."""
+        pairs = zip(self.texts, self.values, strict=True)
+        return replace(self, values=[text if _is_number(v) else v for text, v in pairs])
+
+
+def read_samples(path: Path, *, as_text: bool = False) -> SampleFile:
     """Reads a file as `parse_samples` does; `-` is standard input."""
     if str(path) == "-":
-        return parse_samples("standard input", sys.stdin.buffer.read())
-    return parse_samples(str(path), read_file(path, Code.BAD_REQUEST))
+        return parse_samples("standard input", sys.stdin.buffer.read(), as_text=as_text)
+    return parse_samples(str(path), read_file(path, Code.BAD_REQUEST), as_text=as_text)
 
 
-def parse_samples(name: str, raw: bytes) -> SampleFile:
+def parse_samples(name: str, raw: bytes, *, as_text: bool = False) -> SampleFile:
     """Parses and checks a whole file. The first line may be a header.
+
+    With `as_text` every value is the text that was written.
 
     Raises:
         LedgerError: BAD_REQUEST, or as `sample_of`; it names the line.
@@ -76,7 +92,7 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
     try:
         for position, row in enumerate(filter(None, rows)):
             is_header = position == 0 and not any(map(str.isdigit, row[0]))
-            if not is_header and _add(samples, row, rows.line_num):
+            if not is_header and _add(samples, row, rows.line_num, as_text):
                 first_word = first_word or f"line {rows.line_num}: {_quoted(row[1])}"
     except (csv.Error, LedgerError) as error:
         code, detail = (
@@ -92,7 +108,7 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
     return samples
 
 
-def _add(samples: SampleFile, row: list[str], line: int) -> bool:
+def _add(samples: SampleFile, row: list[str], line: int, as_text: bool) -> bool:
     """Adds the sample of a row, and returns whether its value is a text without JSON's quotes."""
     try:
         time_text, value_text = map(str.strip, row)
@@ -104,22 +120,25 @@ def _add(samples: SampleFile, row: list[str], line: int) -> bool:
     except ValueError:
         detail = f"{_quoted(time_text)} is not a time like 2027-03-01 08:00:00"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
-    time_us, value = sample_of(time_us, sample_value(value_text))
+    time_us, value = sample_of(time_us, sample_value(value_text, as_text=as_text))
     samples.times_us.append(time_us)
     samples.values.append(value)
+    samples.texts.append(value_text)
     samples.lines.append(line)
     samples.zoneless |= zoneless
     return value == value_text
 
 
-def sample_value(text: str) -> PropertyValue:
-    """Parses a sample's value: a number, or else as `value_of` does.
+def sample_value(text: str, *, as_text: bool = False) -> PropertyValue:
+    """Parses a sample's value: a number, or else as `value_of` does; or takes it `as_text`.
 
     Raises:
         LedgerError: NOT_FINITE, or BAD_VALUE for an empty text or an int beyond 64 bits.
     """
     if not text:
         raise LedgerError(Code.BAD_VALUE, "the value is missing")
+    if as_text:
+        return text
     if _INT.fullmatch(text):
         return json_form.value_from_json(int(text))
     if text.lstrip("+-").isdigit() or not _DOUBLE.fullmatch(text):
@@ -127,6 +146,14 @@ def sample_value(text: str) -> PropertyValue:
     if not math.isfinite(float(text)):
         raise LedgerError(Code.NOT_FINITE, _quoted(text))
     return float(text)
+
+
+def code_warnings(numerals: Iterable[str]) -> list[str]:
+    """Returns a warning if one of the values that were read as numbers looks like a code."""
+    code = next(filter(_CODE.fullmatch, numerals), None)
+    if code is None or not _is_number(number := sample_value(code)):
+        return []
+    return [f"{_quoted(code)} was read as the number {number!r}. Codes stay texts with --text."]
 
 
 def _is_number(value: PropertyValue) -> bool:

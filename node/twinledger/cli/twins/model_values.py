@@ -4,9 +4,10 @@ import json
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from twinledger.cli.shell.arguments import value_of
+from twinledger.cli.shell.sample_files import sample_value
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
 from twinledger.client.typed_times import parse_time
 from twinledger.ledger.errors import suppress_codes
@@ -22,6 +23,7 @@ _TYPES: Final[dict[str, Callable[[CompiledModel, str], ValueType | None]]] = {
     "result": lambda model, name: model.command_types(name).response,
 }
 """The arguments that hold one VALUE, for the series or command in the argument `name`."""
+_Parse: TypeAlias = Callable[[str], Any]
 _Result = TypeVar("_Result")
 
 
@@ -83,7 +85,8 @@ async def fitted_to_model(
             _fitted_assignment(model, _SECTIONS[name], each, strict) for each in meant[name]
         )
     for name in _TYPES.keys() & arguments:
-        meant[name] = _fitted(partial(_TYPES[name], model, arguments["name"]), meant[name])
+        type_of = partial(_TYPES[name], model, arguments["name"])
+        meant[name] = _fitted(type_of, meant[name], sample_value if name == "sample" else value_of)
     return meant
 
 
@@ -97,20 +100,20 @@ def _fitted_assignment(
     return path + equals + form
 
 
-def _fitted(type_of: Callable[[], ValueType | None], text: str) -> str:
+def _fitted(type_of: Callable[[], ValueType | None], text: str, parse: _Parse = value_of) -> str:
     """Returns a value in the first form that its type allows, or else unchanged."""
-    for form in _forms(text):
+    for form in _forms(text, parse):
         with suppress_codes(Code.MODEL_VIOLATION):
             if value_type := type_of():
-                value_type.conform(value_of(form))
+                value_type.conform(parse(form))
             return form
     return text
 
 
-def _forms(text: str) -> Iterator[str]:
+def _forms(text: str, parse: _Parse) -> Iterator[str]:
     """Yields a value as it was typed, as a text, and as a time in the form of RFC 3339."""
     yield text
-    value = value_of(text)
+    value = parse(text)
     if isinstance(value, int | float):  # not null, which is an attempt to delete
         yield json.dumps(text)
     if isinstance(value, str):

@@ -26,11 +26,12 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.sample_files import (
     SampleFile,
+    code_warnings,
     read_samples,
     sample_lines,
     sample_value,
 )
-from twinledger.cli.twins.model_values import as_meant
+from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
@@ -44,7 +45,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.samples import check_not_ahead
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -72,6 +73,7 @@ twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
     type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
     help="A file with a time and a value on each line, or - for standard input.",
 )
+@click.option("--text", is_flag=True, help="Record each value as a text, such as the code 0071.")
 @click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
 @click.option(
     "--one-by-one",
@@ -85,6 +87,7 @@ def record(
     series: str,
     value: str | None,
     file: Path | None,
+    text: bool,
     force: bool,
     one_by_one: bool,
     dry_run: bool,
@@ -100,29 +103,33 @@ def record(
     """
     if (value is None) == (file is None):
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
-    content = None if file is None else read_samples(file)
+    content = None if file is None else read_samples(file, as_text=text)
+    typed = {"twin_id": twin_id, "name": series, "sample": value}
     warnings: list[str] = []
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
         if content is not None:
+            fitted = content if force else await _fitted_file(ledger, typed, content)
+            warnings[:] = code_warnings(fitted.numerals)
             if not one_by_one and len(content.lines) > 1:
-                warnings[:] = await _batch_warnings(ledger, twin_id, series)
+                warnings.extend(await _batch_warnings(ledger, twin_id, series))
             return await _import(
                 ledger,
                 twin_id,
                 series,
-                content,
+                fitted,
                 force=force,
                 one_by_one=one_by_one,
                 dry_run=dry_run,
             )
-        samples = Samples([time.time_ns() // 1000], [sample_value(meant["sample"])])
+        warnings[:] = code_warnings([meant["sample"]]) if not text else []
+        sample = sample_value(meant["sample"], as_text=text and meant == typed)
+        samples = Samples([time.time_ns() // 1000], [sample])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
             return await ledger.simulate(operation)
         return samples, [await ledger.submit(operation)]
 
-    typed = {"twin_id": twin_id, "name": series, "sample": value}
     try:
         with spinner(f"Recording {content.name}") if content else nullcontext():
             result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
@@ -134,6 +141,15 @@ def record(
         print_simulation(result, warnings)
         return
     _print_result(f"{twin_id}'s {series}", content, *result, warnings)
+
+
+async def _fitted_file(ledger: Ledger, typed: Mapping[str, Any], file: SampleFile) -> SampleFile:
+    """Returns the file with its numbers as texts, if the twin's model takes only texts there."""
+    first = {**typed, "sample": next(iter(file.numerals), None)}
+    with suppress_codes(Code.ACCESS_DENIED):  # the import says what that means
+        if await fitted_to_model(ledger, first) != first:
+            return file.as_texts()
+    return file
 
 
 def _print_result(
