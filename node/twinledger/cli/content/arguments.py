@@ -1,6 +1,6 @@
 """The arguments that name readers, and those that touch private values.
 
-A private value must stay out of transactions: even a refused one is in a block, for every member.
+A private value must stay out of transactions: after an erasure, a plain one could make it public.
 """
 
 from collections.abc import Collection, Mapping

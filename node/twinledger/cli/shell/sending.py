@@ -7,7 +7,8 @@ transactions that the SDK builds by itself, and no command can forget to pass th
 import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
+from weakref import WeakKeyDictionary
 
 import click
 
@@ -15,21 +16,17 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.client import (
     Identity,
     Ledger,
-    Operation,
     OutcomeUnknown,
     SignedTransaction,
-    Simulation,
-    TransactionStatus,
 )
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.sending.sender import Sender
-from twinledger.client.sending.signing import Draft
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
 
 Result = TypeVar("Result")
 
 _WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
+_attached: Final["WeakKeyDictionary[Ledger, Sending]"] = WeakKeyDictionary()
 
 
 class Sending:
@@ -56,13 +53,29 @@ class Sending:
     @staticmethod
     def of(ledger: Ledger) -> "Sending":
         """Returns the one that a command's client is attached to."""
-        return _sender_of(ledger).sending
+        return _attached[ledger]
 
     def attach(self, ledger: Ledger) -> None:
         """Makes the client send through this; all its parts share one sender."""
-        sender = _sender_of(ledger)
-        sender.__class__ = _CommandSender
-        sender.sending = self
+        sender = ledger._sender  # noqa: SLF001 - not part of the public SDK
+        sender.co_signers, sender.around_submit = self.co_signers, self._submitting
+        _attached[ledger] = self
+
+    @contextmanager
+    def _submitting(self, transaction: SignedTransaction) -> Iterator[None]:
+        with self.in_flight():
+            is_new = not transaction.deliveries.open
+            if is_new:
+                self.unknown.add(transaction.id)
+            try:
+                yield
+            except OutcomeUnknown:
+                raise
+            except Exception:
+                self.unknown.discard(transaction.id)
+                raise
+            self.unknown.discard(transaction.id)
+            self.done += is_new
 
     async def run(self, work: Awaitable[Result]) -> Result:
         """Awaits a command's work; `asyncio.run` turns the first Ctrl-C into a cancellation."""
@@ -111,49 +124,3 @@ class Sending:
             status = next_command(Step.ASK_OUTCOME, transaction_id=each.hex())
             text = "A transaction may yet take effect. Before you repeat anything, look it up"
             click.echo(f"{text}: {status}", err=True)
-
-
-class _CommandSender(Sender):
-    sending: Sending
-
-    def draft(
-        self,
-        operations: Sequence[Operation],
-        authors: Sequence[Identity] = (),
-        lifetime_seconds: float | None = None,
-    ) -> Draft:
-        if not authors and self._session.identity:
-            authors = (self._session.identity,)
-        return super().draft(operations, (*authors, *self.sending.co_signers), lifetime_seconds)
-
-    async def simulate(
-        self,
-        operations: Sequence[Operation],
-        timeout_seconds: float | None,
-        co_authors: Sequence[str] = (),
-    ) -> Simulation:
-        names = [*co_authors, *(each.name for each in self.sending.co_signers)]
-        return await super().simulate(operations, timeout_seconds, names)
-
-    async def submit(
-        self, transaction: SignedTransaction, *args: Any, **kwargs: Any
-    ) -> TransactionStatus:
-        sending = self.sending
-        with sending.in_flight():
-            is_new = not transaction.deliveries.open
-            if is_new:
-                sending.unknown.add(transaction.id)
-            try:
-                status = await super().submit(transaction, *args, **kwargs)
-            except OutcomeUnknown:
-                raise
-            except Exception:
-                sending.unknown.discard(transaction.id)
-                raise
-            sending.unknown.discard(transaction.id)
-            sending.done += is_new
-            return status
-
-
-def _sender_of(ledger: Ledger) -> _CommandSender:
-    return ledger._sender  # type: ignore[return-value]  # noqa: SLF001 - `attach` makes it so

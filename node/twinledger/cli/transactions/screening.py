@@ -7,11 +7,12 @@ from typing import Final
 
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
-from twinledger.client.content.private_paths import TWINS_MAX, overlap, path_of
+from twinledger.client.content.private_paths import TWINS_MAX, overlap
 from twinledger.client.ledger import session_of
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.exposure import path_of
 from twinledger.twins.operations.registry import read_operation
 from twinledger.v1.operation_pb2 import UpdateTwin
 
@@ -20,7 +21,7 @@ _GROUP: Final = 32
 
 
 class Screening:
-    """Keeps plain values of private properties from being sent: a refused line is in a block too.
+    """Keeps plain values of private properties from being sent, before a file's first line is.
 
     It asks about each twin once, so it misses a property that becomes private during the run.
     """

@@ -2,8 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Final
 
@@ -39,12 +39,17 @@ class Sender:
 
     Attributes:
         disclosure: Decides which node may get a transaction; asked before every delivery.
+        co_signers: Identities that sign every transaction after its authors.
+        around_submit: Entered for each single submission, so that a program can account for them.
     """
 
     def __init__(self, session: Session) -> None:
         self._session = session
         self._signing = SigningQueue()
         self.disclosure: Disclosure = Disclosure(session)
+        self.co_signers: Sequence[Identity] = ()
+        self.around_submit: Callable[[SignedTransaction], AbstractContextManager[object]]
+        self.around_submit = nullcontext
 
     def draft(
         self,
@@ -55,6 +60,8 @@ class Sender:
         """Builds a transaction of `authors`, or of this client's identity when none is named."""
         if not authors and self._session.identity:
             authors = (self._session.identity,)
+        if self.co_signers:
+            authors = (*authors, *self.co_signers)
         expires_at_us = self._session.time.expiry_us(lifetime_seconds)
         return Draft(self._session.chain_id, authors, operations, expires_at_us)
 
@@ -119,6 +126,17 @@ class Sender:
             OutcomeUnknown: no node reports its status, and some node may have it.
             LedgerError: every node that it was sent to refused it.
         """
+        with self.around_submit(transaction):
+            return await self._submit(transaction, wait, timeout_seconds, prove_receipt, refused)
+
+    async def _submit(
+        self,
+        transaction: SignedTransaction,
+        wait: Wait,
+        timeout_seconds: float | None,
+        prove_receipt: ProveReceipt | None,
+        refused: tuple[RemoteNode, LedgerError] | None,
+    ) -> TransactionStatus:
         check_size(len(transaction.raw))
         session, streamed = self._session, None
         seconds = session.seconds(timeout_seconds)
@@ -255,7 +273,8 @@ class Sender:
             LedgerError: it would be refused, or this identity may not simulate it.
         """
         request = ledger_service_pb2.SimulateRequest(
-            operations=[each.SerializeToString() for each in operations], co_authors=co_authors
+            operations=[each.SerializeToString() for each in operations],
+            co_authors=[*co_authors, *(each.name for each in self.co_signers)],
         )
         check_size(request.ByteSize())
 

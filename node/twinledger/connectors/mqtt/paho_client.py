@@ -11,6 +11,7 @@ from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.properties import Properties, VariableByteIntegers
 
 from twinledger.connectors.mqtt.settings import BrokerSection
+from twinledger.files.text import as_utf8
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -94,8 +95,9 @@ def new_client(broker: BrokerSection, client_id: str, *, clean: bool) -> Client:
     )
     if broker.username:
         file = broker.password_file
-        password = read_file(file, Code.CONFIG_INVALID).decode(errors="replace") if file else None
-        client.username_pw_set(broker.username, password and password.rstrip("\r\n"))
+        password = as_utf8(read_file(file, Code.CONFIG_INVALID)) if file else None
+        text = None if password is None else password.decode(errors="replace").rstrip("\r\n")
+        client.username_pw_set(broker.username, text)
     if broker.tls:
         client.tls_set_context(_tls_context(broker))
     return client

@@ -69,6 +69,7 @@ class HolderChannels:
     """The connections to the other members' nodes. Used by the event loop only."""
 
     consortium: Callable[[], Consortium]
+    is_closed: bool = False
     _connections: dict[NodeId, _Connection] = field(default_factory=dict)
     _lanes: dict[tuple[MemberName, Lane], asyncio.Semaphore] = field(default_factory=dict)
     _failures: defaultdict[MemberName, int] = field(default_factory=lambda: defaultdict(int))
@@ -86,6 +87,7 @@ class HolderChannels:
 
     async def close(self) -> None:
         """Closes every channel."""
+        self.is_closed = True
         self.follow(())
         await asyncio.gather(*self._closing)
 

@@ -43,7 +43,7 @@ class Offering:
         """Yields progress until `copies` members have the content, this one included.
 
         Raises:
-            LedgerError: HOLDER_REFUSED, with the reason of each holder.
+            LedgerError: HOLDER_REFUSED, with the reason of each holder; STOPPING.
         """
         waiting, holders, moved = list(others), [self.own], True
         offers: dict[asyncio.Task[bool], MemberName] = {}
@@ -100,6 +100,8 @@ class Offering:
                 await asyncio.sleep(0.01)  # a flood of empty answers must not occupy the loop
 
     def _refused(self, count: int, copies: int) -> LedgerError:
+        if self.channels.is_closed:  # no holder has refused, and the client may try again
+            return LedgerError(Code.STOPPING)
         reasons = [f"{member}: {code}" for member, code in sorted(self._refusals.items())]
         detail = f"{count} of {copies} copies; {', '.join(reasons) or 'there is no other holder'}"
         return LedgerError(Code.HOLDER_REFUSED, detail)

@@ -7,11 +7,13 @@ from typing import Any
 import pytest
 
 from tests.unit.client.looped import looped
+from tests.unit.execution.chain import Chain
 from tests.unit.ledger.refusals import refused
+from twinledger.consortium.members import load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.content import offering
-from twinledger.node.content.channels import Lane
+from twinledger.node.content.channels import HolderChannels, Lane
 from twinledger.node.content.offering import Offering
 from twinledger.v1.holder_service_pb2 import OfferContentRequest, OfferContentResponse
 
@@ -21,6 +23,7 @@ class Channels:
 
     def __init__(self) -> None:
         self.asked = list[str]()
+        self.is_closed = False
 
     def lane(self, *_: object) -> asyncio.Semaphore:
         return asyncio.Semaphore()
@@ -74,3 +77,11 @@ async def test_a_silent_holder_is_overtaken(monkeypatch) -> None:
 async def test_too_few_copies_are_refused_with_the_reason_of_each_holder() -> None:
     with refused(Code.HOLDER_REFUSED, "boasting: CONTENT_UNAVAILABLE, full: CONTENT_DISK_FULL"):
         await holders_after(Channels(), "full", "boasting")
+
+
+@looped
+async def test_a_node_that_stops_blames_no_holder() -> None:
+    channels = HolderChannels(lambda: load_consortium(Chain().state))
+    await channels.close()
+    with pytest.raises(LedgerError, match="STOPPING"):
+        await holders_after(channels, "maker")
