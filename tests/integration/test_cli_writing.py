@@ -181,3 +181,10 @@ def test_codes_stay_texts_by_the_model_or_an_option_and_else_get_a_warning(run: 
             answer = json_of(run, "twin", "record", twin, "code", *source, *options)
             assert ("was read as the number 7" in str(answer)) == (twin == "drive-3")
         assert json_of(run, "twin", "samples", twin, "code")["values"] == expected
+
+
+def test_an_operator_creates_a_twin_with_a_private_value_and_a_second_signer(run: Run, also):
+    json_of(run, "identity", "add", "utility/shift", "--role", "operator")
+    private = ("cost=3", "--for", "member:maintenance", "--as", "utility/shift")
+    json_of(run, "twin", "create", "kiln", *private, *also)
+    assert json_of(run, "twin", "get", "kiln")["reported"] == {"cost": 3}

@@ -1,4 +1,4 @@
-"""Lists what twinledger offers to programs: commands, SDK, error codes, REST routes and SQL.
+"""Lists what twinledger offers to programs: commands, SDK, error codes, REST, SQL and settings.
 
 To record a release, run this in its checkout and commit the file. A recorded list is never edited.
 
@@ -12,12 +12,14 @@ so no later release may add one. Any other word is an offer, and no later releas
     sdk client.Wait: NONE NONE=none     a member; an enum's value too, unless it equals the name
     rest get /api/v1/twins: format=csv  a parameter, and each of its choices
     sql twins: owner                    a column
+    settings node PoolSection: max_bytes   a key of a table; `environment` has the variables
 """
 
 import dataclasses
 import enum
 import inspect
 import os
+import re
 import sqlite3
 import sys
 from collections.abc import Iterable, Iterator
@@ -178,11 +180,26 @@ def _tables() -> Entries:
     yield from ((f"sql {table}", [column]) for table, column in rows)
 
 
+def _settings() -> Entries:
+    import twinledger.client
+    from twinledger.connectors.mqtt.settings import Settings
+    from twinledger.node.configuration import Configuration
+
+    for file, model in (("node", Configuration), ("mqtt", Settings)):
+        schema = model.model_json_schema()
+        for name, table in {"": schema, **schema["$defs"]}.items():
+            required = [f"!{key}" for key in table.get("required", ())]
+            yield f"settings {file} {name}".strip(), [*table.get("properties", ()), *required]
+    package = Path(twinledger.client.__file__).parents[1]
+    for source in package.rglob("*.py"):
+        yield "environment", re.findall(r'"(TWINLEDGER_[A-Z_]+)"', source.read_text("utf-8"))
+
+
 def _listed() -> Surface:
     from twinledger.cli.root import root
 
     surface: Surface = {}
-    for entries in (_commands(root, "cli twinledger"), _sdk(), _routes(), _tables()):
+    for entries in (_commands(root, "cli twinledger"), _sdk(), _routes(), _tables(), _settings()):
         for subject, words in entries:
             surface.setdefault(subject, set()).update(words)
     return surface

@@ -403,7 +403,7 @@ def _visiting(path: Path) -> Iterator[sqlite3.Connection]:
         if not path.is_file():
             raise LedgerError(Code.OUTBOX_INVALID, f"there is no file {path}")
         with closing(_connect(path)) as database:
-            if not FORMAT.is_readable(_read_version(database, path)):
+            if not FORMAT.is_usable(_read_version(database, path)):
                 detail = f"{path} is of an earlier release; its connector migrates it at its start"
                 raise LedgerError(Code.FORMAT_UNKNOWN, detail)
             yield database

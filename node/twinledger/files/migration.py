@@ -30,13 +30,13 @@ class Migration(Generic[Target]):
     Attributes:
         summary: What it changes, for the log.
         run: Makes the change, in bounded memory.
-        affects_readers: Whether code that only reads needs it. Such code never migrates, because
-            the earlier release may still be running on the store.
+        is_optional: Whether this program reads and writes the earlier version correctly too.
+            Code that only reads never migrates, because the earlier release may still be running.
     """
 
     summary: str
     run: Callable[[Target, Progress], None]
-    affects_readers: bool = True
+    is_optional: bool = False
 
 
 @dataclass(slots=True)
@@ -60,10 +60,10 @@ class Format(Generic[Target]):
         """Returns whether a version is the current one, or can be migrated to it."""
         return self.oldest <= version <= self.version
 
-    def is_readable(self, version: int) -> bool:
-        """Returns whether a store of this version can be read without migrating it."""
+    def is_usable(self, version: int) -> bool:
+        """Returns whether a store of this version can be used without migrating it."""
         pending = self.migrations[version - self.oldest :]
-        return self.knows(version) and not any(each.affects_readers for each in pending)
+        return self.knows(version) and all(each.is_optional for each in pending)
 
     def migrate(
         self, name: str, version: int, transaction: Callable[[int], AbstractContextManager[Target]]

@@ -1,6 +1,7 @@
 """A store of an earlier version is migrated at the start, whole or not at all."""
 
 import logging
+import shutil
 import subprocess
 import sys
 from contextlib import closing
@@ -9,7 +10,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.postgres import postgres  # noqa: F401 - a fixture
+from tests.postgres import PASSWORD, postgres  # noqa: F401 - a fixture
 from tests.unit.migrations.next_versions import (
     NOTE,
     NOTES,
@@ -20,12 +21,14 @@ from tests.unit.migrations.next_versions import (
     Outbox,
     Subject,
 )
-from tests.unit.mirror.database.story import execute, refused
+from tests.unit.mirror.database.story import execute, opened, refused, story
 from twinledger.connectors import read_status
 from twinledger.devnet.process import child_environment
 from twinledger.files.migration import Migration
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.connecting import Database
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.folder.draft import Draft
 
 OWN_MOUNTS = ("unshare", "--map-root-user", "--mount")
 KINDS = (*SUBJECTS, "postgresql")
@@ -127,7 +130,6 @@ def test_a_full_server_at_any_statement_loses_nothing(request):
         assert subject.state()[1] == [NOTE + "++"] * NOTES
 
 
-@pytest.mark.full
 def test_a_migration_does_not_wait_for_ever_for_a_users_transaction(request):
     subject = created(request, "postgresql")
     data = subject.start()
@@ -150,7 +152,7 @@ def test_readers_never_migrate_and_say_what_does(request, tmp_path, monkeypatch)
         with refused(Code.FORMAT_UNKNOWN) as caught:
             read_status(outbox.path)
     assert "its connector migrates it" in caught.value.detail
-    harmless = Migration("an index", outbox.change, affects_readers=False)
+    harmless = Migration("an index", outbox.change, is_optional=True)
     monkeypatch.setattr(outbox.format, "migrations", (*outbox.format.migrations, harmless))
     assert read_status(outbox.path).waiting == 9
     assert (mirror.state(), outbox.state()) == states
@@ -166,3 +168,68 @@ def test_a_store_on_another_disk_stops_the_migration_before_it_changes_anything(
         subject.start()
     assert subject.state() == state
     assert not [*subject.path.glob("*.new")]
+
+
+def test_a_part_that_a_migration_deletes_is_gone_and_none_is_replaced_in_part(request, monkeypatch):
+    subject = created(request, "folder")
+    released = subject.format.migrations
+
+    def start_with(change):
+        monkeypatch.setattr(subject.format, "migrations", (*released, Migration("test", change)))
+        return subject.start()
+
+    with pytest.raises(Exception, match="whole parts"):
+        start_with(lambda draft, _: draft.edit("snapshots/new"))
+    start_with(lambda draft, _: draft.edit("note").rename(draft.edit("renamed")))
+    assert not (subject.path / "note").exists()
+    assert (subject.path / "renamed").read_text() == NOTE
+
+
+def test_a_folder_whose_chain_was_moved_away_is_migrated_and_rebuilds_it(request, monkeypatch):
+    subject = created(request, "folder")
+    shutil.rmtree(subject.path / "chain")
+    present = []
+    looking: Migration[Draft] = Migration(
+        "test", lambda d, _: present.append(d.edit("chain").exists())
+    )
+    monkeypatch.setattr(subject.format, "migrations", (*subject.format.migrations, looking))
+    with DataFolder.open(subject.path, reserve_bytes=1) as folder:
+        folder.open_stores().close()
+    assert present == [False]
+    assert (subject.path / "chain").is_dir()
+
+
+@pytest.fixture
+def version_5(request) -> str:
+    """A mirror on PostgreSQL that still needs its first migration."""
+    url = created(request, "postgresql").location
+    execute(url, "UPDATE mirror SET schema_version = 5")
+    return url
+
+
+def ask(url: str, query: str):
+    with psycopg.connect(url) as connection:
+        return connection.execute(query).fetchall()
+
+
+def test_a_view_is_replaced_where_it_is_and_keeps_its_options(version_5):
+    execute(version_5, "ALTER VIEW v_totals SET (security_barrier = true); CREATE SCHEMA mirror")
+    Mirror(version_5).start()
+    views = "SELECT relnamespace::regnamespace::text, reloptions FROM pg_class"
+    assert ask(version_5, f"{views} WHERE relname = 'v_totals'") == [
+        ("public", ["security_barrier=true"])
+    ]
+    assert ask(version_5, "SELECT schema_version FROM mirror") == [(Mirror.format.version,)]
+
+
+def test_a_role_that_owns_nothing_goes_on_without_an_optional_migration(version_5, caplog):
+    execute(version_5, f"CREATE ROLE guest LOGIN PASSWORD '{PASSWORD}'")
+    execute(version_5, "GRANT ALL ON ALL TABLES IN SCHEMA public TO guest")
+    subject = Mirror(version_5.replace("//mirror:", "//guest:"))
+    with opened(subject.url) as (_, writer):
+        assert writer.append(story().blocks[3:]).height == story().height
+    assert "must own the tables and views" in caplog.text
+    assert subject.state()[0] == 5
+    with subject.next_release(), refused(Code.DATABASE_READ_ONLY) as caught:
+        subject.start()
+    assert "must own" in caught.value.detail

@@ -197,6 +197,42 @@ def test_a_chain_with_a_hole_is_rebuilt_from_the_nodes_own_snapshot(
     chain.close()
 
 
+def test_a_crash_while_a_chain_with_a_hole_is_deleted_leaves_a_folder_that_starts(
+    grown: Chain, taken: SnapshotFiles, behind: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commit_switch(behind, prepared(grown, taken, behind))
+    assert state(behind) == NEW
+    with plyvel.DB(str(behind / "chain")) as database:
+        database.delete(header_key(110))
+    rmtree = shutil.rmtree
+
+    def half(path: Path, **options: bool) -> None:
+        if path.name in ("chain", "chain.old"):
+            (path / "CURRENT").unlink()
+            raise KeyboardInterrupt
+        rmtree(path, ignore_errors=options.get("ignore_errors", False))
+
+    with monkeypatch.context() as patch, DataFolder.open(behind) as folder:
+        patch.setattr(shutil, "rmtree", half)
+        with pytest.raises(KeyboardInterrupt):
+            folder.open_stores()
+    assert state(behind) == NEW
+
+
+def test_a_linked_chain_with_a_hole_is_left_to_the_operator(
+    grown: Chain, taken: SnapshotFiles, behind: Path
+) -> None:
+    commit_switch(behind, prepared(grown, taken, behind))
+    assert state(behind) == NEW
+    (behind / "chain").symlink_to((behind / "chain").rename(behind.with_name("elsewhere")))
+    with plyvel.DB(str(behind / "chain")) as database:
+        database.delete(header_key(110))
+    with DataFolder.open(behind) as folder, pytest.raises(LedgerError, match="is a link"):
+        folder.open_stores()
+    (behind / "chain").unlink()
+    assert state(behind) == NEW
+
+
 def test_consensus_gets_the_snapshot_that_replaces_the_log(
     grown: Chain, taken: SnapshotFiles, behind: Path
 ) -> None:

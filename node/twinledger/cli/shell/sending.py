@@ -61,6 +61,17 @@ class Sending:
         sender.co_signers, sender.around_submit = self.co_signers, self._submitting
         _attached[ledger] = self
 
+    @staticmethod
+    @contextmanager
+    def alone(ledger: Ledger) -> Iterator[None]:
+        """Leaves out the further signers, whose signatures only an admin may simulate."""
+        sender = ledger._sender  # noqa: SLF001
+        co_signers, sender.co_signers = sender.co_signers, ()
+        try:
+            yield
+        finally:
+            sender.co_signers = co_signers
+
     @contextmanager
     def _submitting(self, transaction: SignedTransaction) -> Iterator[None]:
         with self.in_flight():

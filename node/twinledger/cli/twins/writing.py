@@ -24,6 +24,7 @@ from twinledger.cli.shell.options import (
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sample_files import sample_value
+from twinledger.cli.shell.sending import Sending
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
     DoesNotFit,
@@ -173,9 +174,10 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     if typed["model"].startswith(CHECKED_PREFIX):
         typed = await fitted_to_model(ledger, typed, strict=True)
     # A mistake should leave no empty twin behind.
-    await ledger.simulate(empty)
-    puts = await _stage(ledger, typed, dry_run=True)
-    result: TransactionReceipt | Simulation = await ledger.simulate(empty, *puts)
+    with Sending.alone(ledger):  # a new twin has no sign-off
+        await ledger.simulate(empty)
+        puts = await _stage(ledger, typed, dry_run=True)
+        result: TransactionReceipt | Simulation = await ledger.simulate(empty, *puts)
     warnings = []
     if not dry_run:
         await ledger.submit(empty)

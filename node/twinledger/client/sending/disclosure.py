@@ -274,17 +274,21 @@ class Disclosure:
         return private
 
     def _null_for(self, twin_id: str, path: str) -> bytes | None:
-        """Returns the operation that sets a path to null; None if no twin can have that path."""
+        """Returns the operation that sets a path to null; None if no twin can have its beginning.
+
+        A path that is invalid or too deep may still lie below a private one, so it is cut short.
+        """
         top, *segments = path.split("/")
         depth = self._session.limits.max_path_depth
-        with suppress(LedgerError):
-            change = operation_pb2.PropertyChange(
-                path=names.path("/".join(segments[:depth]), depth), set=_NULL
-            )
-            if top == Section.DESIRED:
-                change.section = operation_pb2.SECTION_DESIRED
-            update = operation_pb2.UpdateTwin(twin_id=names.twin_id(twin_id), changes=[change])
-            return Operation(update_twin=update).SerializeToString()
+        for count in range(min(depth, len(segments)), 0, -1):
+            with suppress(LedgerError):
+                change = operation_pb2.PropertyChange(
+                    path=names.path("/".join(segments[:count]), depth), set=_NULL
+                )
+                if top == Section.DESIRED:
+                    change.section = operation_pb2.SECTION_DESIRED
+                update = operation_pb2.UpdateTwin(twin_id=names.twin_id(twin_id), changes=[change])
+                return Operation(update_twin=update).SerializeToString()
         return None
 
 

@@ -77,7 +77,7 @@ def identify(connection: Connection, database_name: str) -> str | None:
     label = read_label(connection, database_name)
     if label is None:
         return None
-    if not FORMAT.is_readable(label.version):
+    if not FORMAT.is_usable(label.version):
         detail = f"{database_name} is not migrated yet from version {label.version}"
         raise LedgerError(Code.DATABASE_OLDER, detail)
     if missing := set(schema.metadata.tables).difference(inspect(connection).get_table_names()):

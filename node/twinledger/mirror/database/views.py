@@ -6,6 +6,8 @@ A time outside the years 1 to 9999 is NULL in a view. The tables keep it exactly
 import re
 from typing import Final
 
+from sqlalchemy import Connection, text
+
 from twinledger.twins.totals import CALENDAR_END_US
 
 _YEAR_1_S: Final = -62_135_596_800
@@ -53,6 +55,21 @@ def view_definition(name: str, query: str, *, sqlite: bool) -> str:
     time = re.compile(r"TIME\((\w+|coalesce\(.*?\))\)")
     columns = time.sub(lambda match: _timestamp(match[1], sqlite=sqlite), query)
     return f"VIEW {name} AS SELECT {columns}"
+
+
+def replace_view(connection: Connection, name: str, query: str) -> None:
+    """Gives a view another query, and keeps its grants, its options and the views on top of it."""
+    if connection.dialect.name == "sqlite":
+        connection.exec_driver_sql(f"DROP VIEW IF EXISTS {name}")
+        connection.exec_driver_sql(f"CREATE {view_definition(name, query, sqlite=True)}")
+        return
+    # PostgreSQL forgets the options. Without `security_invoker`, more roles could read the view.
+    options = connection.scalar(
+        text("SELECT reloptions FROM pg_class WHERE oid = to_regclass(:name)"), {"name": name}
+    )
+    connection.exec_driver_sql(f"CREATE OR REPLACE {view_definition(name, query, sqlite=False)}")
+    if options:
+        connection.exec_driver_sql(f"ALTER VIEW {name} SET ({', '.join(options)})")
 
 
 def _timestamp(us: str, *, sqlite: bool) -> str:

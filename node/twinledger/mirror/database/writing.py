@@ -5,6 +5,7 @@ nothing that a failure could make untrue. Only `replace_state` needs many; `mirr
 from its first to its last.
 """
 
+import logging
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -48,6 +49,12 @@ _EMPTY: Final = {
     "checkpoint": None,
     "proof": None,
 }
+_OBSTACLES: Final = {
+    Code.DATABASE_READ_ONLY: "the mirror's role must own the tables and views",
+    Code.DATABASE_IN_USE: "other programs must end their open transactions",
+}
+
+_logger = logging.getLogger(__name__)
 
 
 class Writer:
@@ -194,7 +201,7 @@ class Writer:
         if label is not None and label.chain_id != self._chain_id.hex():
             detail = f"{name} has the chain id {excerpt(label.chain_id)}"
             raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, detail)
-        if label is not None and FORMAT.is_readable(label.version):
+        if label is not None and FORMAT.is_usable(label.version):
             identify(connection, name)  # a damaged database stays as it is
         if self._database.path is not None:
             for setting in _SQLITE_SETTINGS:
@@ -204,9 +211,23 @@ class Writer:
             with self._begin(connection):
                 self._create_tables(connection)
         else:
-            FORMAT.migrate(f"the database {name}", label.version, partial(self._step, connection))
+            self._migrate(connection, label.version)
         self._connection = connection
         return connection
+
+    def _migrate(self, connection: Connection, version: int) -> None:
+        name = self._database.name
+        try:
+            with typed_errors(name):
+                FORMAT.migrate(f"the database {name}", version, partial(self._step, connection))
+        except LedgerError as error:
+            obstacle = _OBSTACLES.get(error.code)
+            if obstacle is None:
+                raise
+            detail = f"{error.detail}; for its migration {obstacle}"
+            if not FORMAT.is_usable(version):
+                raise LedgerError(error.code, detail) from None
+            _logger.warning("going on without migrating until the next start: %s", detail)
 
     @contextmanager
     def _step(self, connection: Connection, version: int) -> Iterator[Connection]:
@@ -214,8 +235,13 @@ class Writer:
         with self._begin(connection):
             if self._database.path is None:
                 # While it waits for a user's long query, all later queries wait behind it.
-                connection.exec_driver_sql("SET LOCAL lock_timeout = '5s'")
+                connection.exec_driver_sql("SET LOCAL lock_timeout = '2s'")
                 connection.exec_driver_sql("SET LOCAL enable_seqscan = on")
+                # What it creates belongs beside the tables, which may not be first on the path.
+                connection.exec_driver_sql(
+                    "SELECT set_config('search_path', relnamespace::regnamespace::text, true) "
+                    "FROM pg_class WHERE oid = 'mirror'::regclass"
+                )
             yield connection
             _set(connection, schema_version=version)
 

@@ -6,6 +6,7 @@ one header, so a lost write is a missing header. Later blocks have overwritten p
 wrote, so the block cannot be executed again by itself: the whole chain must be rebuilt.
 """
 
+import os
 import shutil
 from pathlib import Path
 from typing import Final
@@ -13,7 +14,7 @@ from typing import Final
 from twinledger.files.durable import sync_directory
 from twinledger.storage.chain.records import header_key
 from twinledger.storage.disk.database import View, folder_exists
-from twinledger.storage.disk.failure import as_storage_failure
+from twinledger.storage.disk.failure import REBUILD_CHAIN, as_storage_failure, damaged
 
 CHECKED_HEIGHTS: Final = 65_536
 """More blocks than one write buffer of the chain holds, since each takes over 256 bytes of it."""
@@ -33,8 +34,12 @@ def discard(path: Path) -> None:
     """Deletes a closed chain, so that a crash leaves all of it or no chain.
 
     Raises:
+        LedgerError: DATA_DAMAGED if it is a link or a mount point, which is the operator's.
         StorageFailure: the disk failed.
     """
+    if path.is_symlink() or os.path.ismount(path):
+        raise damaged("The chain must be rebuilt, but is a link or a mount point", REBUILD_CHAIN)
+    finish_discarding(path)
     with as_storage_failure("discard the chain"):
         path.rename(_discarded(path))
         sync_directory(path.parent)

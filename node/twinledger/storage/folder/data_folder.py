@@ -36,6 +36,7 @@ from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
+from twinledger.storage.chain.holes import discard
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
 from twinledger.storage.disk.database import CheckRead
 from twinledger.storage.disk.durable_file import write_durably
@@ -257,6 +258,8 @@ class DataFolder:
         if newest is None or newest.manifest.height < log.oldest - 1:
             raise damaged("The chain is gone, and the log no longer reaches back to its beginning")
         prepare_switch(self.path, self.genesis, newest, check_room=None)
+        if paths.exists(self.path / "chain"):
+            discard(self.path / "chain")  # no intent is written, so half a chain must never remain
         swap_chain(self.path)
 
     def _complete_book(self, heads: HeadBook, chain: ChainStore) -> None:

@@ -15,12 +15,14 @@ from typing import Final
 
 from twinledger.files import paths
 from twinledger.files.durable import sync_directory
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.storage.disk.durable_file import share_file, write_durably
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.snapshots.files import is_chunk
 
 _LEFT_OUT: Final = frozenset({"lock", "LOCK", "reserve"})
+_REMOVED: Final = ".removed"
+"""The suffix of an empty file in a draft, which stands for a part that the migration deleted."""
 
 
 class Draft:
@@ -34,20 +36,33 @@ class Draft:
         """Use `drafting`."""
         self.original = original
         self._path = path
+        self._edited = set[str]()
 
     def edit(self, name: str) -> Path:
-        """Returns the path at which to change or create one of the folder's files or stores.
+        """Returns the path at which to change, create or delete a whole file or subfolder.
+
+        Nothing is there if the folder lacks it, as it may lack `chain` until that is rebuilt.
 
         Raises:
             LedgerError: CONFIG_INVALID, if it is a link or a mount point.
         """
+        invariant(name == Path(name).name, "a draft replaces whole parts of the data folder")
         source, copy = self.original / name, self._path / name
         if source.is_symlink() or os.path.ismount(source):
             detail = f"a migration must replace {source}, so it cannot be a link or a mount point"
             raise LedgerError(Code.CONFIG_INVALID, detail)
-        if paths.exists(source) and not paths.exists(copy):
+        if paths.exists(source) and name not in self._edited:
             (copy_folder if paths.is_dir(source) else shutil.copy)(source, copy)
+        self._edited.add(name)
         return copy
+
+    def finish(self) -> None:
+        """Notes the deleted parts, and syncs all. It is for `drafting`."""
+        for name in self._edited:
+            if not paths.exists(self._path / name):
+                (self._path / f"{name}{_REMOVED}").touch()
+        for each in (*self._path.rglob("*"), self._path, self.original):
+            _sync(each)
 
 
 @contextmanager
@@ -61,9 +76,8 @@ def drafting(folder: Path, version: int, record: bytes) -> Iterator[Draft]:
     try:
         with as_storage_failure("migrate the data folder"):
             path.mkdir()
-            yield Draft(folder, path)
-            for each in (*path.rglob("*"), path, folder):
-                _sync(each)
+            yield (draft := Draft(folder, path))
+            draft.finish()
     except BaseException:
         shutil.rmtree(path, ignore_errors=True)  # for its room; else `settle` removes it
         raise
@@ -82,9 +96,13 @@ def settle(folder: Path, version: int) -> None:
             if draft.name == f"format-{version}.new":
                 sync_directory(folder)  # a kill may have come before the commit was synced
                 for copy in list(draft.iterdir()):
-                    if paths.is_dir(folder / copy.name):
-                        shutil.rmtree(folder / copy.name)
-                    copy.replace(folder / copy.name)
+                    original = folder / copy.name.removesuffix(_REMOVED)
+                    if paths.is_dir(original):
+                        shutil.rmtree(original)
+                    if copy.name.endswith(_REMOVED):
+                        original.unlink(missing_ok=True)
+                    else:
+                        copy.replace(original)
                 sync_directory(folder)
             shutil.rmtree(draft)
             sync_directory(folder)

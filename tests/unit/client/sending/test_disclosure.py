@@ -87,3 +87,15 @@ async def test_without_an_answer_no_value_is_sent(node: FakeNode, identity: Iden
         (result,) = [each async for each in ledger.submit_many(items, timeout_seconds=0.2)]
     assert result.error is not None
     assert not node.received
+
+
+@looped
+@pytest.mark.parametrize("path", ["x/first visit", "x/"])
+async def test_an_invalid_path_below_a_private_one_is_not_sent(
+    node: FakeNode, identity: Identity, path: str
+):
+    node.ledger.private.add("x")
+    async with connected(node, identity=identity) as ledger:
+        with pytest.raises(Rejected):
+            await ledger.submit(op.update_twin("a", set={path: "secret"}))
+    assert not node.received
