@@ -4,7 +4,7 @@ import asyncio
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -283,3 +283,79 @@ def test_a_filter_that_the_broker_grants_and_withholds_is_reported_until_it_deli
 
     with Mosquitto(tmp_path, f"acl_file {rules}") as broker:
         asyncio.run(withhold(broker))
+
+
+YARD = BARE.replace("plant/", "yard/")
+
+
+@VERSIONS
+def test_a_new_mapping_does_not_wait_until_the_others_are_calm(
+    layout, tmp_path, version, monkeypatch
+) -> None:
+    async def never(_: session_module.Session) -> None:
+        await asyncio.Event().wait()
+
+    async def add(broker: Mosquitto) -> None:
+        await subscribe_and_leave(settings_of(broker, layout, version), layout)
+        monkeypatch.setattr(session_module.Session, "until_caught_up", never)
+        monkeypatch.setattr(subscriptions, "_FRESH_SECONDS", 0)
+        async with connector(settings_of(broker, layout, version, YARD), layout) as run:
+            await until(lambda: run.subscribed)
+            await publish(broker, "yard/a", "7")
+            await until(lambda: run.accepted == 1)
+
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(add(broker))
+
+
+def test_a_filter_that_the_broker_lost_is_subscribed_again_while_others_deliver(
+    layout, tmp_path, monkeypatch
+) -> None:
+    monkeypatch.setattr(subscriptions, "_SILENT_SECONDS", 1)
+
+    async def lose(broker: Mosquitto) -> None:
+        settings = settings_of(broker, layout, "3.1.1", YARD)
+        await subscribe_and_leave(settings, layout)
+        async with open_session(settings.broker) as session:
+            await session.unsubscribe("yard/+")
+        await publish(broker, "plant/a", "7")
+        earlier = len(broker.log)
+        async with connector(settings, layout) as run:
+            await until(lambda: "line-1 1 yard/+" in broker.log[earlier:])
+            await publish(broker, "yard/a", "8")
+            await until(lambda: run.accepted == 2)
+
+    with Mosquitto(tmp_path, "log_type all") as broker:
+        asyncio.run(lose(broker))
+
+
+def test_a_change_of_filters_that_was_interrupted_is_reported(layout, tmp_path, monkeypatch):
+    unsubscribing = []
+
+    async def stall(_: session_module.Session, topic_filter: str) -> None:
+        unsubscribing.append(topic_filter)
+        await asyncio.Event().wait()
+
+    async def interrupt(broker: Mosquitto) -> None:
+        await subscribe_and_leave(settings_of(broker, layout, "3.1.1"), layout)
+        wide = settings_of(broker, layout, "3.1.1", WIDE)
+        with monkeypatch.context() as patch:
+            patch.setattr(session_module.Session, "unsubscribe", stall)
+            async with connector(wide, layout):
+                await until(lambda: unsubscribing)
+        async with connector(wide, layout) as run:
+            await until(lambda: run.subscribed)
+        assert "was interrupted" in run.reports(Code.MESSAGES_DOUBLED)[0].message
+
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(interrupt(broker))
+
+
+def test_a_broker_that_is_known_to_have_only_qos_0_passes_the_check(layout, tmp_path) -> None:
+    async def subscribe(broker: Mosquitto) -> None:
+        settings = settings_of(broker, layout, "3.1.1", "max_qos = 0")
+        async with aclosing(check(settings, SIGNER)) as results:
+            assert "accepts the login and the subscriptions" in str((await anext(results))[1])
+
+    with Mosquitto(tmp_path, "max_qos 0") as broker:
+        asyncio.run(subscribe(broker))

@@ -7,6 +7,7 @@ Read in this order:
     clocks        local times, and clocks that jump back
     payloads      from a message to readings, or to the answer to a command
     origins       tells new messages from those that subscribing has caused
+    absences      reports an optional value that never comes
     paho_client   the library's client, with the login and TLS
     session       one connection to the broker
     intake        stores messages in the outbox, and only then acknowledges them

@@ -25,6 +25,11 @@ class Clocks:
     def __init__(self) -> None:
         self.warnings: list[LedgerError] = []
         self._latest_us: dict[Series, int] = {}
+        self._in_message_us: dict[Series, int] = {}
+
+    def begin_message(self) -> None:
+        """Begins a message, in whose list each local time follows the one before it."""
+        self._in_message_us.clear()
 
     def local_time_us(
         self, series: Series, time: datetime, zone: tzinfo | None, arrival_us: int
@@ -36,10 +41,11 @@ class Clocks:
         # By the offset before and after a change of the clocks (PEP 495); equal at other times.
         before_us, after_us = (microseconds(time.replace(tzinfo=zone, fold=n)) for n in (0, 1))
         if before_us == after_us:
+            self._in_message_us[series] = before_us
             return before_us
         is_repeated = before_us < after_us
         is_after = is_repeated and self._is_second_pass(series, before_us, after_us, arrival_us)
-        time_us = after_us if is_after else before_us
+        time_us = self._in_message_us[series] = after_us if is_after else before_us
         if abs(time_us - arrival_us) > _LIVE_US:
             detail = (
                 f"{time.isoformat()} {'occurs twice' if is_repeated else 'does not exist'} in "
@@ -50,6 +56,7 @@ class Clocks:
 
     def note(self, series: Series, time_us: int) -> None:
         """Remembers the time of a series' newest reading."""
+        self._in_message_us.pop(series, None)
         back_us = self._latest_us.pop(series, time_us) - time_us
         if len(self._latest_us) >= _SERIES_MAX:
             del self._latest_us[next(iter(self._latest_us))]
@@ -65,8 +72,8 @@ class Clocks:
         half_us = (second_us - first_us) // 2
         if second_us > arrival_us + half_us:
             return False
-        if (latest_us := self._latest_us.get(series)) is not None:
-            if latest_us > first_us:
+        if (latest_us := self._in_message_us.get(series, self._latest_us.get(series))) is not None:
+            if latest_us - first_us > half_us:  # a small step back is a message that came late
                 return True
             if 0 < first_us - latest_us < half_us:
                 return False

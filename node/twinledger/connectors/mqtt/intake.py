@@ -17,6 +17,7 @@ from typing import Any, Final, NoReturn
 from twinledger.client import Value
 from twinledger.client.wire import stated_microseconds
 from twinledger.connectors import Answer, Outbox, Reading
+from twinledger.connectors.mqtt.absences import Absences
 from twinledger.connectors.mqtt.clocks import Clocks
 from twinledger.connectors.mqtt.origins import digest_of
 from twinledger.connectors.mqtt.payloads import (
@@ -115,7 +116,7 @@ class Intake:
 
     Attributes:
         counts: The number of messages by outcome.
-        heard: The filters of the mappings for which a message has arrived.
+        heard: The filters of the mappings for which a message has arrived in this connection.
     """
 
     def __init__(self, settings: Settings, outbox: Outbox) -> None:
@@ -127,6 +128,7 @@ class Intake:
         self._acknowledged = 0
         """The count of deliveries up to which this connection has acknowledged."""
         self._clocks = Clocks()
+        self._absences = Absences(outbox)
         self._arrival_us = 0
 
     async def run(self, session: Session) -> NoReturn:
@@ -134,6 +136,7 @@ class Intake:
         trusts_dup = self._settings.broker.version == "5"
         self._deliveries.begin(resumed=session.resumed, trusts_dup=trusts_dup)
         self._acknowledged = 0
+        self.heard.clear()
         keeping_up_at = time.monotonic()
         while True:
             messages = await session.receive()
@@ -160,10 +163,13 @@ class Intake:
         items: list[Reading | Answer] = []
         for message in messages:
             if len(items) >= _PUT_ITEMS:
-                await self._outbox.put(items, marks=self._deliveries.take_marks())
+                await self._outbox.put(items, marks=self._take_marks())
                 items = []
             items += self._take(message)
-        await self._outbox.put(items, marks=self._deliveries.take_marks())
+        await self._outbox.put(items, marks=self._take_marks())
+
+    def _take_marks(self) -> dict[str, Value]:
+        return self._deliveries.take_marks() | self._absences.take_marks()
 
     def _take(self, message: Message) -> list[Reading | Answer]:
         """Returns the new items of a message, and counts its outcome."""
@@ -204,6 +210,8 @@ class Intake:
                 errors.append(sparkplug_error(topic) or error)
                 continue
             items += taken
+            if mapping.optional:
+                self._absences.note(mapping, has_value=bool(taken))
             if taken and not message.redelivered:
                 newest = taken[-1]
                 self._clocks.note((newest.twin, newest.name), stated_microseconds(newest.time))
@@ -225,6 +233,7 @@ class Intake:
     ) -> list[Reading]:
         """Returns what a mapping takes from a message, oldest first, and adds to `errors`."""
         readings = []
+        self._clocks.begin_message()
         for time_us, entry in enumerate(entries_of(mapping, content), arrival_us):
             self._arrival_us = max(self._arrival_us, time_us)
             try:

@@ -159,6 +159,8 @@ def _at(content: Any, path: str | None) -> Any:
 
 
 def _is_absent(content: Any, path: str | None) -> bool:
+    if path and not isinstance(content, dict | list | None):
+        return False  # it is no document, which is an error
     return (part := _find(content, path)) is _MISSING or part is None
 
 

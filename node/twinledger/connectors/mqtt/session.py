@@ -166,7 +166,7 @@ class Session:
         await self._reply(0, "logging in")
 
     async def subscribe(self, topic_filter: str) -> None:
-        """Subscribes with QoS 1; BROKER_REFUSED if the broker grants less."""
+        """Subscribes with QoS 1; BROKER_REFUSED if the broker grants less than it could."""
         self._subscription_id = number = self.origins.subscription_ids.get(topic_filter, 0)
         if self.replays_retained:
             self.origins.expect_replay()
@@ -178,7 +178,7 @@ class Session:
                 properties = properties_of(PacketTypes.SUBSCRIBE, SubscriptionIdentifier=number)
             _, packet_id = self._client.subscribe(topic_filter, 0, options, properties)
         action = f"subscribing to {topic_filter}"
-        if (await self._reply(packet_id, action)) == 0:
+        if (await self._reply(packet_id, action)) == 0 and self.limits.qos:
             raise LedgerError(Code.BROKER_REFUSED, f"{action}: it grants only QoS 0")
 
     async def unsubscribe(self, topic_filter: str) -> None:
@@ -222,7 +222,7 @@ class Session:
         """Returns when the messages that waited at the broker are read and acknowledged.
 
         MQTT has no sign for that. But a broker with a backlog sends as many at once as it may, so
-        it has none after two seconds of only a few at a time. Where devices never leave such a
+        it has none after two seconds in all with only a few at a time. Where devices leave no such
         calm, half a minute of keeping up must do.
         """
         calm_ticks = busy_ticks = 0
@@ -230,7 +230,7 @@ class Session:
             self._peak = self.received - self._acknowledged
             await asyncio.sleep(_TICK_SECONDS)
             self._require_open()
-            calm_ticks = calm_ticks + 1 if self._peak < _CALM_MESSAGES else 0
+            calm_ticks += self._peak < _CALM_MESSAGES
             busy_ticks += self._peak < WINDOW // 2
 
     async def receive(self) -> list[Message]:

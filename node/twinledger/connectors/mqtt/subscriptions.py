@@ -7,6 +7,7 @@ broker's queue. So the outbox's marks record which subscriptions the broker's se
 import asyncio
 import json
 from collections.abc import Callable, Collection, Coroutine, Iterable
+from contextlib import suppress
 from typing import Any, Final, NoReturn
 
 from twinledger.client import Value
@@ -27,6 +28,8 @@ _HEARD: Final = "mqtt/heard"
 """The digests of the mappings' filters for which a message has ever arrived."""
 _REPLAY_ENDED: Final = "mqtt/replay_ended"
 """Whether all that the last SUBSCRIBE replayed has been read."""
+_FRESH_SECONDS: Final = 3
+"""How long a new filter waits for room in the broker's queue, which its replay may need."""
 _SILENT_SECONDS: Final = 30
 _SILENT_NAMED_MAX: Final = 20
 _TICK_SECONDS: Final = 1.0
@@ -42,7 +45,7 @@ class Subscriptions:
         heard: Collection[str],
         on_subscribed: Callable[[list[str]], None],
     ) -> None:
-        """`heard` grows by the filter of each mapping for which a message arrives."""
+        """`heard` has the filters of the mappings that got a message in this connection."""
         self._settings, self._outbox, self._heard = settings, outbox, heard
         self._on_subscribed: Callable[[list[str]], None] | None = on_subscribed
         self._wanted = settings.filters
@@ -63,6 +66,10 @@ class Subscriptions:
                 self._outbox.problems.report(SESSION, LedgerError(Code.BROKER_FORGOT))
             self._subscribed, self._granted = set(), set()
             session.origins.end_overlap()
+        both = self._subscribed.intersection(session.origins.subscription_ids)
+        if both and not session.limits.subscription_ids:
+            error = LedgerError(Code.MESSAGES_DOUBLED, f"the change to {min(both)} was interrupted")
+            self._outbox.problems.report(SESSION, error)
 
     async def run(self, session: Session) -> NoReturn:
         """Subscribes, and then watches the filters for as long as the connection lasts."""
@@ -71,11 +78,22 @@ class Subscriptions:
             for each in self._wanted
             if not session.replays_retained or each not in self._granted
         ]
+        # Nothing is kept for a filter that is wholly new, so it must not wait for a backlog.
+        fresh = [each for each in missing if not any(overlap(each, s) for s in self._subscribed)]
+        if session.resumed and fresh:
+            if session.replays_retained:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_FRESH_SECONDS):
+                        await session.until_caught_up()
+            await self._subscribe(session, fresh, keep_stale=True)
+        else:
+            fresh = []
+        rest = [each for each in missing if each not in fresh]
         # A broker may drop what it has queued for a filter that ends, and a replay needs room.
-        is_risky = session.origins.subscription_ids or (missing and session.replays_retained)
+        is_risky = session.origins.subscription_ids or (rest and session.replays_retained)
         if session.resumed and is_risky:
             await session.until_caught_up()
-        await self._subscribe(session, missing)
+        await self._subscribe(session, rest)
         if self._on_subscribed and (self._granted or not self._wanted):
             self._on_subscribed([each for each in self._wanted if each in self._granted])
             self._on_subscribed = None
@@ -87,21 +105,24 @@ class Subscriptions:
             if (seconds := seconds + 1) != _SILENT_SECONDS:
                 continue
             self._report_silent()
-            # The session may be an empty one, made by a login whose answer was lost.
-            if not session.received and (trusted := sorted({*self._wanted} - {*missing})):
-                await self._subscribe(session, trusted)
+            # The session may lack a filter: the broker crashed, or the answer to a login was lost.
+            trusted = sorted({*self._wanted} - {*missing})
+            if quiet := [t for t in trusted if not any(overlap(t, each) for each in self._heard)]:
+                await self._subscribe(session, quiet)
                 await self._settle(session)
 
     @property
     def _stale(self) -> list[str]:
         return sorted(self._subscribed - {*self._wanted})
 
-    async def _subscribe(self, session: Session, filters: list[str]) -> None:
+    async def _subscribe(
+        self, session: Session, filters: list[str], *, keep_stale: bool = False
+    ) -> None:
         """Ends a stale filter as soon as those that replace it are granted, and no sooner."""
         self._subscribed |= {*filters}
         self._replay_ended &= not (filters and session.replays_retained)
         await self._store()
-        pending = {*filters}
+        pending = {*filters, *(self._stale if keep_stale else ())}
         for topic_filter in filters:
             if await self._attempt(topic_filter, session.subscribe):
                 self._granted.add(topic_filter)

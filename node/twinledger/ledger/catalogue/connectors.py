@@ -158,6 +158,12 @@ CONNECTORS: dict[Code, Entry] = {
         "have the devices send times.",
         STATE,
     ),
+    Code.VALUE_NEVER_SEEN: Entry(
+        "Messages arrive, but none has ever had this optional value",
+        "Check the spelling of value_at and each_at. If the device sends the value seldom, this "
+        "ends with the first one.",
+        STATE,
+    ),
     Code.FILTER_SILENT: Entry(
         "No message has ever arrived for this subscription",
         "If devices publish there, check the topic's spelling and the broker's access rules: a "

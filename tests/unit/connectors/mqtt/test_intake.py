@@ -112,3 +112,50 @@ def test_a_clock_that_jumps_back_is_reported_once_and_loses_nothing() -> None:
     outbox = stored(*(Message("two", each, 1) for each in payloads))
     assert len(outbox.readings) == 6
     assert [each.code for each in outbox.reports] == [Code.CLOCK_WENT_BACK]
+
+
+def stored_by(mapping: dict[str, Any], *payloads: object, after: Any = None) -> Any:
+    readings = [{"topic": "t", "twin": "t", "series": "s", **mapping}]
+    broker = {"address": "b:1", "client_id": "c"}
+    settings = Settings.model_validate(
+        {"ledger": {"profile": "p"}, "broker": broker, "readings": readings}
+    )
+    raws = [each if isinstance(each, bytes) else json.dumps(each).encode() for each in payloads]
+    outbox: Any = after or OutboxInMemory()
+    messages = [Message("t", raw, number) for number, raw in enumerate(raws, 1)]
+    asyncio.run(Intake(settings, outbox).store(messages))
+    return outbox
+
+
+def test_an_optional_value_is_reported_only_if_it_has_never_come() -> None:
+    mapping, lacking = {"value_at": "tC", "optional": True}, [{"tc": 1}] * 20
+    assert [each.code for each in stored_by(mapping, *lacking).reports] == [Code.VALUE_NEVER_SEEN]
+    assert stored_by(mapping, *lacking, after=stored_by(mapping, {"tC": 1})).reports == []
+
+
+@pytest.mark.parametrize("payload", [b"offline", b'{"tC": 2'])
+@pytest.mark.parametrize("text", [False, True])
+def test_optional_hides_no_message_that_is_not_a_document(payload: bytes, text: bool) -> None:
+    outbox = stored_by({"value_at": "tC", "optional": True, "text": text}, payload)
+    assert [each.code for each in outbox.reports] == [Code.PAYLOAD_UNREADABLE]
+
+
+LOCAL = {"value_at": "v", "time_at": "at", "time_zone": "Europe/Berlin"}
+
+
+def minutes_of(outbox: Any) -> list[int]:
+    """Returns the times as minutes after 00:00 UTC, when the hour that repeats begins."""
+    return [(each.time - 1_761_436_800 * 10**6) // (60 * 10**6) for each in outbox.readings]
+
+
+def at(*times: str) -> list[dict[str, object]]:
+    return [{"v": 1, "at": f"2025-10-26T{each}"} for each in times]
+
+
+def test_a_list_across_the_change_of_the_clocks_keeps_both_hours() -> None:
+    entries = at("01:50", "02:10", "02:30", "02:50", "02:10", "02:30", "02:50", "03:10")
+    assert minutes_of(stored_by(LOCAL, entries)) == [-10, 10, 30, 50, 70, 90, 110, 130]
+
+
+def test_a_late_message_in_the_hour_that_repeats_moves_no_other() -> None:
+    assert minutes_of(stored_by(LOCAL, *at("02:10", "02:20", "02:10", "02:30"))) == [10, 20, 10, 30]
