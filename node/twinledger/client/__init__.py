@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Any, Final
 
 former_names = import_module(".former_names", __name__)
+AccessRule = former_names.AccessRule
 
 _MODULE_OF: Final = {
     alias.name: statement.module

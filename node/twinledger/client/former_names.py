@@ -7,10 +7,11 @@ them before it is needed.
 import sys
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from importlib import import_module
 from typing import Any, Final
 
-RENAMED: Final = {"AccessRule": "Rule", "NodeRecord": "Node", "ReceiptEvent": "Event"}
+RENAMED: Final = {"NodeRecord": "Node", "ReceiptEvent": "Event"}
 """The present name of each class that had another one."""
 
 
@@ -49,6 +50,25 @@ def _rule_message(self: Any) -> Any:
         effect=self.effect,
         expires_at=self.expires_at_us,
     )
+
+
+@dataclass(frozen=True, slots=True)
+class AccessRule:
+    """An access rule whose subject is a text. A policy that is read has `Rule`s instead."""
+
+    path: str
+    subject: str
+    effect: Any
+    permissions: Any
+    expires_at_us: int | None = None
+
+    to_message = _rule_message
+
+    @classmethod
+    def from_message(cls, message: Any) -> "AccessRule":
+        """Reads its message."""
+        rule = _widest("read_rule")(message)
+        return cls(rule.path, rule.subject.text, rule.effect, rule.permissions, rule.expires_at_us)
 
 
 def _sign_off_message(self: Any) -> Any:

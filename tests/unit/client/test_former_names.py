@@ -38,6 +38,7 @@ def test_rules_and_sign_offs_go_from_and_to_messages() -> None:
     assert former.AccessRule.from_message(rule).to_message() == rule
     made = former.AccessRule("desired", "member:maker", client.Effect.GRANT, Permission.WRITE, 5)
     assert made.to_message() == rule
+    assert former.AccessRule.from_message(rule) == made
     sign_off = operations.sign_off(2, ["member:a", "member:b"], [Permission.WRITE], expires_at=5)
     assert former.SignOff.from_message(sign_off).to_message() == sign_off
 

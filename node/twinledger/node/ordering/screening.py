@@ -18,7 +18,7 @@ A node that lags does not know every private path. Three things make up for that
 
 import asyncio
 import time
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, cast
 
@@ -113,7 +113,6 @@ class Screening:
     feed: "Feed[object]"
     replica: Replica
     reads: ReadHeights
-    now_s: Callable[[], float] = time.monotonic
     progress: Progress = field(default_factory=Progress)
     _without_content: _WithoutContent = field(default_factory=_WithoutContent)
     _screened_under: tuple[int, str] | None = None
@@ -157,7 +156,7 @@ class Screening:
         return (
             self._is_screening_pool
             or self._screened_under != replica.leadership
-            or (not replica.leads and replica.contact.is_broken(self.now_s()))
+            or (not replica.leads and replica.contact.is_broken(time.monotonic()))
         )
 
     async def screen_pool(self) -> None:

@@ -5,7 +5,6 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -50,8 +49,8 @@ def test_a_command_begins_with_the_node_that_it_names(
 
 def test_the_error_names_the_command_to_type(monkeypatch: pytest.MonkeyPatch) -> None:
     @asynccontextmanager
-    async def connect(*_: Any, **__: Any) -> AsyncIterator[SimpleNamespace]:
-        yield SimpleNamespace(uncertified_height=0, _sender=Sender(Mock()))
+    async def connect(*_: Any, **__: Any) -> AsyncIterator[Mock]:
+        yield Mock(uncertified_height=0)
 
     async def work(_: object) -> None:
         raise LedgerError(Code.NOT_AGREED, "2 of 5 must")
