@@ -354,7 +354,7 @@ def test_a_change_of_filters_that_was_interrupted_is_reported(layout, tmp_path, 
 def test_a_broker_that_is_known_to_have_only_qos_0_passes_the_check(layout, tmp_path) -> None:
     async def subscribe(broker: Mosquitto) -> None:
         settings = settings_of(broker, layout, "3.1.1", "max_qos = 0")
-        async with aclosing(check(settings, SIGNER)) as results:
+        async with aclosing(check(settings, layout.identity(SIGNER))) as results:
             assert "accepts the login and the subscriptions" in str((await anext(results))[1])
 
     with Mosquitto(tmp_path, "max_qos 0") as broker:
