@@ -83,10 +83,11 @@ def test_an_overload_is_followed_to_its_end(tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.skipif(not etcd.installed(), reason="no etcd: sudo apt-get install etcd-server")
 @pytest.mark.timeout(1200)  # the first run with --soak builds CometBFT
 def test_the_other_systems_are_measured_where_they_can_be_had(tmp_path):
     systems = endurance(full="etcd,etcd-lean", soak="etcd,etcd-lean,cometbft")
     results = results_of(tmp_path, f"--only={systems}", "--in-flight=8", *BRIEFLY)
-    expected = ["etcd", "etcd-lean"] * etcd.installed()
+    expected = ["etcd", "etcd-lean"]
     expected += ["cometbft"] * ("cometbft" in systems and cometbft.provide())
     assert list(results.runs) == expected

@@ -98,6 +98,7 @@ async def work_through_faults(devnet: Devnet) -> None:
             serving.cancel()
         count, asked = work.samples, range(len(work.results))
         assert (work.carried_out, work.results) == ([*asked], [2 * each for each in asked])
+        await ledger.linearize()  # the samples were acknowledged to the device, not to this client
         expected = Samples(range(EIGHT_US, EIGHT_US + count), range(count))
         assert await ledger.twins.samples("pump-7", "count") == expected
         totals = await ledger.twins.totals("pump-7", "count", EIGHT_US, EIGHT_US + HOUR_US)
