@@ -1,6 +1,8 @@
 """Ctrl-C in a command that sends transactions: what it prints is what the ledger has."""
 
+import asyncio
 import json
+import math
 import re
 import signal
 import subprocess
@@ -14,6 +16,8 @@ import pytest
 from tests.unit.cli.test_tx import UPDATE
 from tests.unit.client.fake_node import FakeNode
 from tests.user import until
+from twinledger.cli.shell import interrupts
+from twinledger.cli.shell.sending import Sending
 from twinledger.ledger.transaction import transaction_id
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
@@ -113,3 +117,41 @@ def test_an_import_of_samples_says_what_became_of_the_transaction_in_flight(
     sent = transaction_id(SignedTransaction.FromString(node.received[0]).body).hex()
     assert re.findall(r"tx status (\w+)", errors) == [sent] * twice
     assert ("after 1 transaction took effect" in errors) == (not twice)
+
+
+def test_two_ctrl_c_in_one_callback_let_it_finish_and_end_the_command_without_waiting(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", math.inf)
+    sending, steps = Sending([]), []
+
+    def callback() -> None:
+        signal.raise_signal(signal.SIGINT)
+        signal.raise_signal(signal.SIGINT)
+        steps.append("finished")
+
+    async def work() -> None:
+        with sending.in_flight():
+            asyncio.get_running_loop().call_soon(callback)
+            await asyncio.Event().wait()
+
+    with pytest.raises(KeyboardInterrupt):
+        sending.interrupts.run(sending.run(work()))
+    assert (steps, capsys.readouterr().err) == (["finished"], "")
+    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
+
+def test_a_second_ctrl_c_ends_a_command_whose_loop_is_blocked(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", 0)
+    steps = []
+
+    async def work() -> None:
+        for step in ("first", "second"):
+            signal.raise_signal(signal.SIGINT)
+            steps.append(step)
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupts.Interrupts().run(work())
+    assert steps == ["first"]

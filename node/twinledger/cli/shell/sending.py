@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.interrupts import Interrupts
 from twinledger.client import (
     Identity,
     Ledger,
@@ -37,6 +38,7 @@ class Sending:
 
     Attributes:
         co_signers: The identities that sign after the connection's own.
+        interrupts: Runs the command's event loop.
         interrupted: Set at the first Ctrl-C.
         done: How many transactions that were sent singly took effect.
         unknown: The ids of those that are in flight, or whose outcome no node reported.
@@ -44,6 +46,7 @@ class Sending:
 
     def __init__(self, co_signers: Sequence[Identity]) -> None:
         self.co_signers = co_signers
+        self.interrupts = Interrupts()
         self.interrupted = asyncio.Event()
         self.done = 0
         self.unknown: set[bytes] = set()
@@ -89,13 +92,13 @@ class Sending:
             self.done += is_new
 
     async def run(self, work: Awaitable[Result]) -> Result:
-        """Awaits a command's work; `asyncio.run` turns the first Ctrl-C into a cancellation."""
+        """Awaits a command's work; each Ctrl-C arrives here as a cancellation."""
         task = asyncio.ensure_future(work)
         try:
             return await asyncio.shield(task)
         except asyncio.CancelledError:
             self.interrupted.set()
-            if self._in_flight:
+            if self._in_flight and self.interrupts.count <= 1:
                 click.echo(_WAITING, err=True)
                 await self._idle.wait()
             raise

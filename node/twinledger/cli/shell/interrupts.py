@@ -1,0 +1,64 @@
+"""Ctrl-C while a command's event loop runs."""
+
+import asyncio
+import signal
+import sys
+import threading
+import time
+from collections.abc import Coroutine
+from typing import Any, Final, TypeVar
+
+Result = TypeVar("Result")
+
+_BLOCKED_SECONDS: Final = 1.0
+
+
+def _may_handle_ctrl_c() -> bool:
+    return (
+        sys.platform != "win32"  # its loops take no signal handlers
+        and threading.current_thread() is threading.main_thread()
+        and signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    )
+
+
+class Interrupts:
+    """Runs a coroutine, and turns every Ctrl-C into a cancellation of it.
+
+    `asyncio.run` does so for the first one only. At the second it raises KeyboardInterrupt wherever
+    the loop is, which can drop a callback of the loop or of gRPC: then the command never ends.
+
+    Attributes:
+        count: How many the loop has handled.
+    """
+
+    def __init__(self) -> None:
+        self.count = 0
+        self._unhandled_since: float | None = None
+
+    def run(self, work: Coroutine[Any, Any, Result]) -> Result:
+        """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C has ended it."""
+        if not _may_handle_ctrl_c():
+            return asyncio.run(work)
+        with asyncio.Runner() as runner:  # closing the loop restores the default handler
+            loop = runner.get_loop()
+            task = loop.create_task(work)
+            loop.add_signal_handler(signal.SIGINT, self._cancel, task)
+            signal.signal(signal.SIGINT, self._raise_if_blocked)  # the loop still hears of it
+            try:
+                return loop.run_until_complete(task)
+            except asyncio.CancelledError:
+                if self.count:
+                    raise KeyboardInterrupt from None
+                raise
+
+    def _cancel(self, task: asyncio.Task[Any]) -> None:
+        self.count += 1
+        self._unhandled_since = None
+        task.cancel()
+
+    def _raise_if_blocked(self, *_: object) -> None:
+        """Ends a command whose loop cannot handle Ctrl-C, as at a prompt or a full pipe."""
+        if self._unhandled_since is None:
+            self._unhandled_since = time.monotonic()
+        elif time.monotonic() - self._unhandled_since >= _BLOCKED_SECONDS:
+            raise KeyboardInterrupt
