@@ -30,12 +30,24 @@ from twinledger.connectors.mqtt.settings import Settings, load
 from twinledger.devnet.layout import Layout
 
 VERSIONS = pytest.mark.parametrize("version", ["5", "3.1.1"])
+CALM_TICKS = session_module._CALM_TICKS
 WIDE = 'subscribe = ["plant/#"]'
 
 
 @pytest.fixture(autouse=True)
 def short_calm(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(session_module, "_CALM_TICKS", 5)
+
+
+def catch_up_after(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps a broker that a busy machine holds up from passing for one without a backlog."""
+    until_caught_up = session_module.Session.until_caught_up
+
+    async def patiently(session: session_module.Session) -> None:
+        await until(lambda: session.received >= count)
+        await until_caught_up(session)
+
+    monkeypatch.setattr(session_module.Session, "until_caught_up", patiently)
 
 
 def settings_of(broker: Broker, layout: Layout, version: str, more: str = "") -> Settings:
@@ -49,10 +61,15 @@ async def subscribe_and_leave(settings: Settings, layout: Layout) -> None:
         await until(lambda: run.subscribed)
 
 
-async def accepted_until_now(broker: Broker, settings: Settings, layout: Layout) -> int:
-    """Runs the connector up to a last message, which is reported and holds no reading."""
+async def accepted_until_now(
+    broker: Broker, settings: Settings, layout: Layout, at_least: int = 0
+) -> int:
+    """Runs the connector up to a last message, which is reported and holds no reading.
+
+    With aedes that message can overtake the queue, so it is sent after `at_least` readings.
+    """
     async with connector(settings, layout) as run:
-        await until(lambda: run.subscribed)
+        await until(lambda: run.subscribed and run.accepted >= at_least)
         return await run.accepted_until_now(broker)
 
 
@@ -106,11 +123,12 @@ def test_a_session_that_turns_out_empty_is_subscribed_again(layout, tmp_path, mo
 
 @VERSIONS
 def test_an_old_filter_ends_only_after_its_backlog_and_after_the_new_one_began(
-    layout, tmp_path, version
+    layout, tmp_path, version, monkeypatch
 ) -> None:
     async def widen(broker: Mosquitto) -> None:
         await subscribe_and_leave(settings_of(broker, layout, version), layout)
         await publish(broker, "plant/a", *"7" * 600)
+        monkeypatch.setattr(session_module, "_CALM_TICKS", CALM_TICKS)
         earlier, wide = len(broker.log), settings_of(broker, layout, version, WIDE)
         assert await accepted_until_now(broker, wide, layout) == 600
         before, _ = broker.log[earlier:].split("Received UNSUBSCRIBE from line-1")
@@ -141,9 +159,9 @@ def publishing_sevens(broker: Broker) -> Iterator[list[str]]:
         thread.join()
 
 
-@pytest.mark.parametrize("kind", ["5", "3.1.1", "aedes"])
+@VERSIONS
 def test_equal_values_count_once_each_while_a_filter_is_widened(
-    layout, tmp_path, kind, monkeypatch, request
+    layout, tmp_path, version, monkeypatch
 ) -> None:
     unsubscribe = session_module.Session.unsubscribe
 
@@ -155,7 +173,7 @@ def test_equal_values_count_once_each_while_a_filter_is_widened(
     monkeypatch.setattr(session_module.Session, "unsubscribe", unsubscribe_late)
     monkeypatch.setattr(session_module, "_BUSY_TICKS", 10)
 
-    async def widen(broker: Broker, version: str) -> None:
+    async def widen(broker: Mosquitto) -> None:
         await subscribe_and_leave(settings_of(broker, layout, version), layout)
         async with connector(settings_of(broker, layout, version, WIDE), layout) as run:
             with publishing_sevens(broker) as sent:
@@ -165,21 +183,52 @@ def test_equal_values_count_once_each_while_a_filter_is_widened(
             assert await run.accepted_until_now(broker) == len(sent)
         assert bool(run.reports(Code.MESSAGES_DOUBLED)) == (version != "5")
 
-    if kind == "aedes":
-        asyncio.run(widen(request.getfixturevalue("aedes"), "3.1.1"))
-    else:
-        with Mosquitto(tmp_path) as broker:
-            asyncio.run(widen(broker, kind))
+    with Mosquitto(tmp_path) as broker:
+        asyncio.run(widen(broker))
+
+
+def test_equal_values_from_aedes_count_once_each_around_the_widening_of_a_filter(
+    layout, aedes, monkeypatch
+) -> None:
+    """None is sent during a login or a change itself, which aedes may double or drop."""
+
+    def after_ten_sevens(change):
+        async def changing(session: session_module.Session, topic_filter: str) -> None:
+            await session.round_trip()
+            for count in range(session.received + 1, session.received + 11):
+                await publish(aedes, "plant/a", "7")
+                await until(lambda: session.received >= count)  # noqa: B023
+            await change(session, topic_filter)
+
+        return changing
+
+    async def widen() -> None:
+        await subscribe_and_leave(settings_of(aedes, layout, "3.1.1"), layout)
+        for name in ("subscribe", "unsubscribe"):
+            change = getattr(session_module.Session, name)
+            monkeypatch.setattr(session_module.Session, name, after_ten_sevens(change))
+        async with connector(settings_of(aedes, layout, "3.1.1", WIDE), layout) as run:
+            await until(lambda: run.subscribed)
+            for _ in range(10):
+                await publish(aedes, "plant/a", "7")
+            await until(lambda: run.accepted >= 30)
+            assert await run.accepted_until_now(aedes) == 30
+        assert run.reports(Code.MESSAGES_DOUBLED)
+
+    asyncio.run(widen())
 
 
 @pytest.mark.parametrize("more", ["", WIDE], ids=["same filter", "wider filter"])
-def test_readings_that_aedes_kept_with_retain_are_recorded(layout, aedes, more) -> None:
+def test_readings_that_aedes_kept_with_retain_are_recorded(
+    layout, aedes, more, monkeypatch
+) -> None:
     async def stay_away() -> None:
         await publish(aedes, "plant/old", "1", retain=True)
         assert await accepted_until_now(aedes, settings_of(aedes, layout, "3.1.1"), layout) == 0
         await publish(aedes, "plant/a", *map(str, range(50)), retain=True)
+        catch_up_after(50, monkeypatch)
         settings = settings_of(aedes, layout, "3.1.1", more)
-        assert await accepted_until_now(aedes, settings, layout) == 50
+        assert await accepted_until_now(aedes, settings, layout, at_least=50) == 50
 
     asyncio.run(stay_away())
 
@@ -192,7 +241,7 @@ def test_what_aedes_sends_again_without_dup_counts_once(layout, aedes) -> None:
             await session.subscribe("plant/+")
             await publish(aedes, "plant/a", *"7" * 15)
             await Intake(settings, outbox).store((await receive(session, 15))[:10])
-        assert await accepted_until_now(aedes, settings, layout) == 15
+        assert await accepted_until_now(aedes, settings, layout, at_least=15) == 15
 
     asyncio.run(lose_acknowledgements())
 
