@@ -136,7 +136,7 @@ def test_two_ctrl_c_in_one_callback_let_it_finish_and_end_the_command_without_wa
             await asyncio.Event().wait()
 
     with pytest.raises(KeyboardInterrupt):
-        sending.interrupts.run(sending.run(work()))
+        sending.interrupts.run(lambda: sending.run(work()))
     assert (steps, capsys.readouterr().err) == (["finished"], "")
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
@@ -153,5 +153,5 @@ def test_a_second_ctrl_c_ends_a_command_whose_loop_is_blocked(
             steps.append(step)
 
     with pytest.raises(KeyboardInterrupt):
-        interrupts.Interrupts().run(work())
+        interrupts.Interrupts().run(work)
     assert steps == ["first"]

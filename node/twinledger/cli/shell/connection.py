@@ -172,7 +172,7 @@ class Connection:
                         self._warn_uncertified(ledger.uncertified_height)
 
         try:
-            result = sending.interrupts.run(connected())
+            result = sending.interrupts.run(connected)
         except KeyboardInterrupt:
             sending.print_interruption()
             raise

@@ -2,23 +2,15 @@
 
 import asyncio
 import signal
-import sys
 import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 Result = TypeVar("Result")
 
 _BLOCKED_SECONDS: Final = 1.0
-
-
-def _may_handle_ctrl_c() -> bool:
-    return (
-        sys.platform != "win32"  # its loops take no signal handlers
-        and threading.current_thread() is threading.main_thread()
-        and signal.getsignal(signal.SIGINT) is signal.default_int_handler
-    )
 
 
 class Interrupts:
@@ -35,21 +27,25 @@ class Interrupts:
         self.count = 0
         self._unhandled_since: float | None = None
 
-    def run(self, work: Coroutine[Any, Any, Result]) -> Result:
+    def run(self, work: Callable[[], Awaitable[Result]]) -> Result:
         """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C has ended it."""
-        if not _may_handle_ctrl_c():
-            return asyncio.run(work)
-        with asyncio.Runner() as runner:  # closing the loop restores the default handler
-            loop = runner.get_loop()
-            task = loop.create_task(work)
-            loop.add_signal_handler(signal.SIGINT, self._cancel, task)
-            signal.signal(signal.SIGINT, self._raise_if_blocked)  # the loop still hears of it
-            try:
-                return loop.run_until_complete(task)
-            except asyncio.CancelledError:
-                if self.count:
-                    raise KeyboardInterrupt from None
-                raise
+        is_main = threading.current_thread() is threading.main_thread()
+        is_ours = is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
+        async def listening() -> Result:
+            if is_ours and (task := asyncio.current_task()):
+                with suppress(NotImplementedError):  # as on Windows: the handler of asyncio stays
+                    # Closing the loop restores the default handler.
+                    task.get_loop().add_signal_handler(signal.SIGINT, self._cancel, task)
+                    signal.signal(signal.SIGINT, self._raise_if_blocked)  # the loop still hears it
+            return await work()
+
+        try:
+            return asyncio.run(listening())
+        except asyncio.CancelledError:
+            if self.count:
+                raise KeyboardInterrupt from None
+            raise
 
     def _cancel(self, task: asyncio.Task[Any]) -> None:
         self.count += 1
