@@ -182,6 +182,7 @@ def test_equal_values_count_once_each_while_a_filter_is_widened(
                 await until(lambda: len(sent) >= afterwards)
             assert await run.accepted_until_now(broker) == len(sent)
         assert bool(run.reports(Code.MESSAGES_DOUBLED)) == (version != "5")
+        assert bool(run.reports(Code.FILTER_REPLACED)) == (version != "5")
 
     with Mosquitto(tmp_path) as broker:
         asyncio.run(widen(broker))
@@ -214,6 +215,7 @@ def test_equal_values_from_aedes_count_once_each_around_the_widening_of_a_filter
             await until(lambda: run.accepted >= 30)
             assert await run.accepted_until_now(aedes) == 30
         assert run.reports(Code.MESSAGES_DOUBLED)
+        assert [each.subject for each in run.reports(Code.FILTER_REPLACED)] == ["filter plant/#"]
 
     asyncio.run(widen())
 
@@ -352,6 +354,7 @@ def test_a_new_mapping_does_not_wait_until_the_others_are_calm(
             await until(lambda: run.subscribed)
             await publish(broker, "yard/a", "7")
             await until(lambda: run.accepted == 1)
+        assert not run.reports(Code.FILTER_REPLACED)
 
     with Mosquitto(tmp_path) as broker:
         asyncio.run(add(broker))

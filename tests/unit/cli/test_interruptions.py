@@ -8,16 +8,18 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 
+from tests.unit.cli.conftest import Run
 from tests.unit.cli.test_tx import UPDATE
 from tests.unit.client.fake_node import FakeNode
 from tests.user import until
 from twinledger.cli.shell import interrupts
 from twinledger.cli.shell.sending import Sending
+from twinledger.cli.transactions.submitting import Report
 from twinledger.ledger.transaction import transaction_id
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
@@ -155,3 +157,48 @@ def test_a_second_ctrl_c_ends_a_command_whose_loop_is_blocked(
     with pytest.raises(KeyboardInterrupt):
         interrupts.Interrupts().run(work)
     assert steps == ["first"]
+
+
+def test_two_ctrl_c_while_a_line_is_counted_do_not_break_into_a_command(
+    talk: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", math.inf)
+    add_sent = Report.add_sent
+
+    def pressing_twice(*arguments) -> None:
+        signal.raise_signal(signal.SIGINT)
+        signal.raise_signal(signal.SIGINT)
+        add_sent(*arguments)
+
+    monkeypatch.setattr(Report, "add_sent", pressing_twice)
+    done = talk("tx", "submit", "-", text=UPDATE % 1)
+    assert done.exit_code == 1
+    assert "No line after line 1 was sent." in done.stderr
+
+
+def test_a_ctrl_c_long_after_a_handled_one_is_a_cancellation_too(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", 0)
+
+    async def work() -> None:
+        for _ in range(2):
+            signal.raise_signal(signal.SIGINT)
+            with suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+
+    handler = interrupts.Interrupts()
+    with suppress(KeyboardInterrupt):  # it would end pytest itself
+        handler.run(work)
+    assert handler.count == 2
+
+
+def test_a_background_job_that_ignores_ctrl_c_goes_on_ignoring_it() -> None:
+    async def work() -> object:
+        return signal.getsignal(signal.SIGINT)
+
+    usual = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        assert interrupts.Interrupts().run(work) is signal.SIG_IGN
+    finally:
+        signal.signal(signal.SIGINT, usual)

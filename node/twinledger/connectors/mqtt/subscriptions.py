@@ -127,6 +127,10 @@ class Subscriptions:
             if await self._attempt(topic_filter, session.subscribe):
                 self._granted.add(topic_filter)
                 pending.remove(topic_filter)
+                replaces = any(overlap(topic_filter, each) for each in self._stale)
+                if replaces and not session.limits.subscription_ids:
+                    error = LedgerError(Code.FILTER_REPLACED)
+                    self._outbox.problems.report(f"filter {topic_filter}", error)
                 await self._unsubscribe_stale(session, pending)
                 if (count := session.origins.lookalikes) and not session.limits.subscription_ids:
                     error = LedgerError(Code.MESSAGES_DOUBLED, f"{count:,} for {topic_filter}")

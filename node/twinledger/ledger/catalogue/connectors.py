@@ -152,6 +152,12 @@ CONNECTORS: dict[Code, Entry] = {
         "the connector with --check. The message is tried again later, and the others go on.",
         DENIED,
     ),
+    Code.FILTER_REPLACED: Entry(
+        "A filter replaces one that it overlaps. Some brokers, such as aedes, can drop or double a "
+        "message that is published in that moment",
+        "If devices were sending, compare their readings of this moment with the ledger.",
+        STATE,
+    ),
     Code.MESSAGES_DOUBLED: Entry(
         "While a filter was replaced, equal messages arrived that may be copies of each other",
         "Those without a time may be recorded twice. Use MQTT 5, which tells copies apart, or "
