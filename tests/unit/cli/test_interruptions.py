@@ -181,16 +181,18 @@ def test_a_ctrl_c_long_after_a_handled_one_is_a_cancellation_too(
 ) -> None:
     monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", 0)
 
+    cancelled = []
+
     async def work() -> None:
-        for _ in range(2):
+        for press in ("first", "second"):
             signal.raise_signal(signal.SIGINT)
             with suppress(asyncio.CancelledError):
                 await asyncio.Event().wait()
+            cancelled.append(press)
 
-    handler = interrupts.Interrupts()
     with suppress(KeyboardInterrupt):  # it would end pytest itself
-        handler.run(work)
-    assert handler.count == 2
+        interrupts.Interrupts().run(work)
+    assert cancelled == ["first", "second"]
 
 
 def test_a_background_job_that_ignores_ctrl_c_goes_on_ignoring_it() -> None:
