@@ -1,7 +1,7 @@
 """Tests with real nodes run side by side: each worker has its own ports, and forks its nodes."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -9,12 +9,15 @@ import pytest
 
 from tests.integration.forking import Forker
 from twinledger.devnet.creation import PORTS_VARIABLE
+from twinledger.devnet.process import log_tail
 
 PORTS = range(10_000, 32_000)
 LASTING = frozenset({"plant", "rig", "served"})
 """The fixtures whose nodes run until the session ends."""
 LONGEST = ("test_pages.py", "test_walks.py", "test_hostile_member.py")
 """The files that take longest with --full. Their tests share no nodes."""
+FAILURES = pytest.StashKey[Path]()
+"""The file that tells how the nodes of the current test file have failed."""
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
@@ -48,9 +51,30 @@ def own_ports() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def forked_nodes(request: pytest.FixtureRequest) -> Iterator[None]:
+def forked_nodes(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[None]:
     """Spares the nodes of this process's devnets their imports, except with --soak."""
-    with closing(Forker()) as forker, pytest.MonkeyPatch.context() as patch:
+    failures = request.config.stash[FAILURES] = tmp_path_factory.mktemp("nodes") / "failures"
+    with closing(Forker(failures)) as forker, pytest.MonkeyPatch.context() as patch:
         if not request.config.getoption("--soak"):
             patch.setattr("twinledger.devnet.process.start_detached", forker.start_detached)
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def own_failures(request: pytest.FixtureRequest) -> None:
+    """Forgets the nodes that failed in other files."""
+    request.config.stash[FAILURES].write_text("")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item,
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Shows with a failed test why nodes have ended. The test itself sees only their silence."""
+    report = yield
+    failures = item.config.stash.get(FAILURES, None)
+    if report.failed and failures and (text := log_tail(failures, 8_000)):
+        report.sections.append(("Nodes that failed or were killed in this file", text))
+    return report

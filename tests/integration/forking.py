@@ -13,14 +13,14 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Final
 
 from twinledger.cli.__main__ import main, prepare
-from twinledger.devnet.process import PROGRAM, child_environment, start_detached
+from twinledger.devnet.process import PROGRAM, child_environment, log_tail, start_detached
 
 _IMPORTED: Final = (
     "twinledger.cli.nodes.group",
@@ -29,6 +29,8 @@ _IMPORTED: Final = (
 )
 _READ_AT_IMPORT: Final = ("PYTHON", "GRPC_", "LD_", "LC_", "LANG", "TZ", "TWINLEDGER_INTERPRETED")
 """The beginnings of the variables that would come too late for a fork."""
+_SEARCHED_BYTES: Final = 64 << 10
+_SHOWN: Final = 2_500
 _ROOM: Final = " " * 16_384
 """An argument that a fork overwrites with its own."""
 
@@ -36,7 +38,9 @@ _ROOM: Final = " " * 16_384
 class Forker:
     """The process that forks. It is started for the first node, and ends with its input."""
 
-    def __init__(self) -> None:
+    def __init__(self, failures: Path) -> None:
+        """To `failures` it adds the exit code and the end of the log of each node that fails."""
+        self._failures = failures
         self._variables: dict[str, str] = {}
         self._process: subprocess.Popen[str] | None = None
         self._lock = threading.Lock()
@@ -68,7 +72,7 @@ class Forker:
             self.close()
             self._variables = variables
             self._process = subprocess.Popen(
-                [sys.executable, "-m", __name__, _ROOM],
+                [sys.executable, "-m", __name__, self._failures, _ROOM],
                 cwd=Path(__file__).parents[2],
                 env=environment,
                 stdin=subprocess.PIPE,
@@ -85,18 +89,35 @@ def _serve() -> None:
         import_module(module)
     gc.freeze()
     assert len(list(Path("/proc/self/task").iterdir())) == 1, "a fork would lose the other threads"
-    signal.signal(signal.SIGCHLD, lambda *_: _reap())
+    logs = dict[int, Path]()
+    signal.signal(signal.SIGCHLD, lambda *_: _reap(logs, Path(sys.argv[1])))
     for line in sys.stdin:
-        if os.fork() == 0:
-            _become(*json.loads(line))
+        arguments, log, folder, environment = json.loads(line)
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD])  # until its log is noted
+        pid = os.fork()
+        logs[pid] = Path(folder, log)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGCHLD])
+        if pid == 0:
+            _become(arguments, log, folder, environment)
             main()
             return
 
 
-def _reap() -> None:
+def _reap(logs: Mapping[int, Path], failures: Path) -> None:
     with suppress(ChildProcessError):
-        while os.waitpid(-1, os.WNOHANG)[0]:
-            pass
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            log, code = logs[ended[0]], os.waitstatus_to_exitcode(ended[1])
+            if code:
+                with failures.open("a") as file:
+                    print(f"Exit code {code}: {log}\n{_last_words(log)}", file=file)
+
+
+def _last_words(log: Path) -> str:
+    """Returns the beginning of a crash report, which has the guilty thread, or the log's end."""
+    text = log_tail(log, _SEARCHED_BYTES)
+    _, fatal, report = text.rpartition("Fatal Python error")
+    current = report[max(0, report.find("Current thread")) :]
+    return f"{fatal}{report[:40]}\n{current[:_SHOWN]}" if fatal else text[-_SHOWN:]
 
 
 def _become(arguments: list[str], log: str, folder: str, environment: dict[str, str]) -> None:
