@@ -1,12 +1,15 @@
 """Ctrl-C in a command that sends transactions: what it prints is what the ledger has."""
 
 import asyncio
+import fcntl
 import json
 import math
 import re
+import select
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -26,10 +29,19 @@ from twinledger.v1.transaction_pb2 import SignedTransaction
 PROGRAM = (
     f"import signal, sys; sys.path[:0] = {sys.path!r};"
     "signal.signal(signal.SIGINT, signal.default_int_handler);"  # a background job ignores it
+    "from twinledger.cli.shell import interrupts; interrupts._STUCK_SECONDS = 600;"
     "from twinledger.cli.__main__ import main; main()"
 )
 Process = subprocess.Popen[str]
 Start = Callable[..., Process]
+
+
+@pytest.fixture(autouse=True)
+def spared_process(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """An interrupted command keeps its handler and may drop output, since its process will end."""
+    monkeypatch.setattr(interrupts, "_drop_unread_output", lambda: False)
+    yield
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.fixture
@@ -90,6 +102,53 @@ def test_at_a_second_ctrl_c_every_line_in_flight_is_reported_as_not_known(
     assert f"No line after line {len(printed)} was sent." in errors
 
 
+def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
+    talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def pressing_before(method: Callable[..., None]) -> Callable[..., None]:
+        return lambda *arguments: signal.raise_signal(signal.SIGINT) or method(*arguments)
+
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
+    monkeypatch.setattr(Report, "add_sent", pressing_before(Report.add_sent))
+    monkeypatch.setattr(Report, "add_outcome", pressing_before(Report.add_outcome))
+    with node.ledger.changed:
+        done = talk("tx", "submit", lines, "--json")
+    printed = [json.loads(each) for each in done.stdout.splitlines()]
+    assert {each["error"]["code"] for each in printed} == {"OUTCOME_UNKNOWN"}
+    assert sorted(each["line"] for each in printed) == [*range(1, len(printed) + 1)]
+    assert f"No line after line {len(printed)} was sent." in done.stderr
+
+
+def test_a_second_ctrl_c_ends_a_command_whose_output_nobody_reads(
+    start: Start, node: FakeNode, lines: Path
+) -> None:
+    with node.ledger.changed:
+        process = start("tx", "submit", lines, "--json")
+        fcntl.fcntl(process.stdout, fcntl.F_SETPIPE_SZ, 4096)
+        interrupt(process, node)
+    select.select([process.stdout], [], [])  # the pipe's only page is taken
+    process.send_signal(signal.SIGINT)
+    assert process.wait() == 1
+    errors = process.communicate()[1]
+    assert "the rest of it is dropped" in errors
+    assert int(re.findall(r"No line after line (\d+)", errors)[0]) >= node.ledger.height > 0
+
+
+@pytest.mark.parametrize("pressed", [False, True])
+def test_the_last_line_that_was_sent_is_named_when_the_reader_of_the_output_has_gone(
+    start: Start, node: FakeNode, lines: Path, pressed: bool
+) -> None:
+    with node.ledger.changed:
+        process = start("tx", "submit", lines, "--json")
+        if pressed:
+            interrupt(process, node)
+        process.stdout.close()
+    errors = process.stderr.read()
+    assert process.wait() == 1
+    assert int(re.findall(r"No line after line (\d+)", errors)[0]) >= node.ledger.height > 0
+    assert "Traceback" not in errors
+
+
 def test_a_line_of_standard_input_is_done_before_the_next_comes_and_ctrl_c_needs_none(
     start: Start,
 ) -> None:
@@ -124,7 +183,7 @@ def test_an_import_of_samples_says_what_became_of_the_transaction_in_flight(
 def test_two_ctrl_c_in_one_callback_let_it_finish_and_end_the_command_without_waiting(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", math.inf)
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
     sending, steps = Sending([]), []
 
     def callback() -> None:
@@ -140,13 +199,41 @@ def test_two_ctrl_c_in_one_callback_let_it_finish_and_end_the_command_without_wa
     with pytest.raises(KeyboardInterrupt):
         sending.interrupts.run(lambda: sending.run(work()))
     assert (steps, capsys.readouterr().err) == (["finished"], "")
+
+
+def test_a_command_that_was_not_interrupted_goes_on_with_the_usual_handler() -> None:
+    interrupts.Interrupts().run(lambda: asyncio.sleep(0))
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    assert signal.set_wakeup_fd(-1) == -1
+
+
+def test_ctrl_c_at_the_very_end_of_one_step_keeps_a_command_from_its_next() -> None:
+    async def work() -> None:
+        signal.raise_signal(signal.SIGINT)
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupts.Interrupts().run(work)
+
+
+def test_ctrl_c_that_another_thread_receives_wakes_the_loop() -> None:
+    main = threading.get_ident()
+
+    def press() -> None:
+        until(lambda: sys._current_frames()[main].f_code.co_name == "select", "the loop's wait")
+        signal.raise_signal(signal.SIGINT)
+
+    async def work() -> None:
+        threading.Thread(target=press).start()
+        await asyncio.Event().wait()
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupts.Interrupts().run(work)
 
 
 def test_a_second_ctrl_c_ends_a_command_whose_loop_is_blocked(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", 0)
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", 0)
     steps = []
 
     async def work() -> None:
@@ -162,7 +249,7 @@ def test_a_second_ctrl_c_ends_a_command_whose_loop_is_blocked(
 def test_two_ctrl_c_while_a_line_is_counted_do_not_break_into_a_command(
     talk: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", math.inf)
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
     add_sent = Report.add_sent
 
     def pressing_twice(*arguments) -> None:
@@ -179,7 +266,7 @@ def test_two_ctrl_c_while_a_line_is_counted_do_not_break_into_a_command(
 def test_a_ctrl_c_long_after_a_handled_one_is_a_cancellation_too(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(interrupts, "_BLOCKED_SECONDS", 0)
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", 0)
 
     cancelled = []
 

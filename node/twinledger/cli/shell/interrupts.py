@@ -1,16 +1,24 @@
-"""Ctrl-C while a command's event loop runs."""
+"""Ctrl-C while a command's event loop runs, and while the command then reports what it did."""
 
 import asyncio
+import os
+import select
 import signal
+import socket
+import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final, TypeVar
 
 Result = TypeVar("Result")
 
-_BLOCKED_SECONDS: Final = 1.0
+_STUCK_SECONDS: Final = 2.0
+"""A press this long after one that had no effect raises KeyboardInterrupt wherever it comes."""
+_UNREAD_SECONDS: Final = 1.0
+"""How long a full output may stay unread after a second press."""
+_DROPPED: Final = b"Nothing reads the output, so the rest of it is dropped.\n"
 
 
 class Interrupts:
@@ -20,41 +28,100 @@ class Interrupts:
     the loop is, which can drop a callback of the loop or of gRPC: then the command never ends.
 
     Attributes:
-        count: How many the loop has handled.
+        count: How often Ctrl-C was pressed.
     """
 
     def __init__(self) -> None:
         self.count = 0
+        self._task: asyncio.Task[Any] | None = None
         self._unhandled_since: float | None = None
+        self._watching_output = threading.Lock()
 
     def run(self, work: Callable[[], Awaitable[Result]]) -> Result:
-        """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C has ended it."""
+        """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C was pressed.
+
+        In that case the command must end. Its handler stays, so that a further press does not cut
+        off the account of what was sent.
+        """
         is_main = threading.current_thread() is threading.main_thread()
         is_ours = is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
         async def listening() -> Result:
-            if is_ours and (task := asyncio.current_task()):
-                with suppress(NotImplementedError):  # as on Windows: the handler of asyncio stays
-                    # Closing the loop restores the default handler.
-                    task.get_loop().add_signal_handler(signal.SIGINT, self._cancel, task)
-                    signal.signal(signal.SIGINT, self._raise_if_blocked)  # the loop still hears it
-            return await work()
+            with _woken_by_signals() if is_ours else ExitStack():
+                self._task = asyncio.current_task()
+                try:
+                    if self.count:
+                        raise asyncio.CancelledError
+                    return await work()
+                finally:
+                    self._task = None
 
+        if is_ours:
+            signal.signal(signal.SIGINT, self._pressed)
         try:
-            return asyncio.run(listening())
+            result = asyncio.run(listening())
         except asyncio.CancelledError:
             if self.count:
                 raise KeyboardInterrupt from None
             raise
+        finally:
+            if is_ours and not self.count:
+                signal.signal(signal.SIGINT, signal.default_int_handler)
+        if self.count:
+            raise KeyboardInterrupt
+        return result
+
+    def _pressed(self, *_: object) -> None:
+        """Runs between any two steps of the main thread, its own included."""
+        self.count += 1
+        if self._task is not None:
+            self._task.get_loop().call_soon_threadsafe(self._cancel, self._task)
+        if self.count > 1:
+            if not self._watching_output.acquire(blocking=False):
+                return
+            try:
+                if _drop_unread_output():
+                    self._unhandled_since = None
+            finally:
+                self._watching_output.release()
+        if self._unhandled_since is None:
+            self._unhandled_since = time.monotonic()
+        elif time.monotonic() - self._unhandled_since >= _STUCK_SECONDS:
+            self._unhandled_since = None
+            raise KeyboardInterrupt
 
     def _cancel(self, task: asyncio.Task[Any]) -> None:
-        self.count += 1
         self._unhandled_since = None
         task.cancel()
 
-    def _raise_if_blocked(self, *_: object) -> None:
-        """Ends a command whose loop cannot handle Ctrl-C, as at a prompt or a full pipe."""
-        if self._unhandled_since is None:
-            self._unhandled_since = time.monotonic()
-        elif time.monotonic() - self._unhandled_since >= _BLOCKED_SECONDS:
-            raise KeyboardInterrupt
+
+@contextmanager
+def _woken_by_signals() -> Iterator[None]:
+    """Ends the running loop's wait at a signal, also if a thread of gRPC receives it.
+
+    `add_signal_handler` would too, but it puts the default handler back when the loop closes.
+    """
+    loop, (reader, writer) = asyncio.get_running_loop(), socket.socketpair()
+    with reader, writer, ExitStack() as undo:
+        writer.setblocking(False)
+        with suppress(NotImplementedError):  # the loop of Windows wakes by itself
+            loop.add_reader(reader, reader.recv, 4096)
+            undo.callback(loop.remove_reader, reader)
+            previous = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
+            undo.callback(signal.set_wakeup_fd, previous)
+        yield
+
+
+def _drop_unread_output() -> bool:
+    """Unblocks a command that writes to a full pipe, as to a pager; returns whether it did."""
+    if sys.platform == "win32":  # it can wait for sockets only
+        return False
+    streams = [each.fileno() for each in (sys.__stdout__, sys.__stderr__) if each is not None]
+    unread = [each for each in streams if not select.select([], [each], [], _UNREAD_SECONDS)[1]]
+    for each in unread:
+        nowhere = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(nowhere, each)  # the write that the signal has interrupted is repeated there
+        os.close(nowhere)
+    if unread and sys.__stderr__ is not None:
+        os.write(sys.__stderr__.fileno(), _DROPPED)
+    return bool(unread)

@@ -80,7 +80,15 @@ class Report:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self._progress.stop()
+        try:
+            self._progress.stop()
+            self._print_rest()
+        finally:  # also if the reader of the output has gone, as Ctrl-C ends a whole pipeline
+            if kind is not None and issubclass(kind, KeyboardInterrupt | OSError):
+                rest = f"No line after line {self._last_line}" if self._sent else "Nothing"
+                click.echo(f"Interrupted. {rest} was sent.", err=True)
+
+    def _print_rest(self) -> None:
         for position, (_line, transaction) in list(self._in_flight.items()):
             error = OutcomeUnknown(transaction, "the command ended before its outcome came")
             self.add_outcome(TransactionResult(position, transaction, None, error))
@@ -88,9 +96,6 @@ class Report:
             unknown = f", {self.unknown} not known" if self.unknown else ""
             click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
             print_warnings(sorted(self._warned))
-        if kind is KeyboardInterrupt:
-            rest = f"No line after line {self._last_line}" if self._sent else "Nothing"
-            click.echo(f"Interrupted. {rest} was sent.", err=True)
 
     async def wait_for_in_flight(self, count_max: int) -> None:
         """Waits until at most so many lines have no outcome yet."""
