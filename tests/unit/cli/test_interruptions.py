@@ -22,7 +22,8 @@ from tests.unit.client.fake_node import FakeNode
 from tests.user import until
 from twinledger.cli.shell import interrupts
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.transactions.submitting import Report
+from twinledger.cli.transactions import report
+from twinledger.cli.transactions.report import Report
 from twinledger.ledger.transaction import transaction_id
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
@@ -30,6 +31,7 @@ PROGRAM = (
     f"import signal, sys; sys.path[:0] = {sys.path!r};"
     "signal.signal(signal.SIGINT, signal.default_int_handler);"  # a background job ignores it
     "from twinledger.cli.shell import interrupts; interrupts._STUCK_SECONDS = 600;"
+    "interrupts._UNREAD_SECONDS = UNREAD;"
     "from twinledger.cli.__main__ import main; main()"
 )
 Process = subprocess.Popen[str]
@@ -39,17 +41,19 @@ Start = Callable[..., Process]
 @pytest.fixture(autouse=True)
 def spared_process(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """An interrupted command keeps its handler and may drop output, since its process will end."""
-    monkeypatch.setattr(interrupts, "_drop_unread_output", lambda: False)
+    monkeypatch.setattr(interrupts.Interrupts, "_drop_unread_output", lambda _: None)
     yield
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.fixture
-def start(profile: Path) -> Iterator[Start]:
+def start(profile: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)  # users have a buffer to flush at exit
     with ExitStack() as stack:
 
-        def started(*words: object) -> Process:
-            command = [sys.executable, "-c", PROGRAM, *words, "--profile", profile, "--unverified"]
+        def started(*words: object, unread_seconds: float = 600) -> Process:
+            program = PROGRAM.replace("UNREAD;", f"{unread_seconds};")
+            command = [sys.executable, "-c", program, *words, "--profile", profile, "--unverified"]
             pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
             process: Process = subprocess.Popen(map(str, command), text=True, **pipes)  # type: ignore[call-overload]
             stack.enter_context(process)
@@ -65,6 +69,19 @@ def interrupt(process: Process, node: FakeNode) -> None:
     process.send_signal(signal.SIGINT)
     assert process.stderr is not None
     assert "Waiting for the outcome" in process.stderr.readline()
+
+
+def pressing_before(method: Callable[..., None]) -> Callable[..., None]:
+    def pressing(*arguments) -> None:
+        signal.raise_signal(signal.SIGINT)
+        method(*arguments)
+
+    return pressing
+
+
+def narrow_output(process: Process) -> None:
+    assert process.stdout is not None
+    fcntl.fcntl(process.stdout, fcntl.F_SETPIPE_SZ, 4096)
 
 
 @pytest.fixture
@@ -105,9 +122,6 @@ def test_at_a_second_ctrl_c_every_line_in_flight_is_reported_as_not_known(
 def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
     talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def pressing_before(method: Callable[..., None]) -> Callable[..., None]:
-        return lambda *arguments: signal.raise_signal(signal.SIGINT) or method(*arguments)
-
     monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
     monkeypatch.setattr(Report, "add_sent", pressing_before(Report.add_sent))
     monkeypatch.setattr(Report, "add_outcome", pressing_before(Report.add_outcome))
@@ -119,13 +133,44 @@ def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
     assert f"No line after line {len(printed)} was sent." in done.stderr
 
 
+def test_a_list_that_ctrl_c_cuts_off_is_called_incomplete_and_still_counted(
+    talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def stuck(*_) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
+    monkeypatch.setattr(Report, "add_sent", pressing_before(Report.add_sent))
+    monkeypatch.setattr(report, "print_json_line", stuck)
+    with node.ledger.changed:
+        done = talk("tx", "submit", lines, "--json")
+    (last,) = re.findall(r"No line after line (\d+)", done.stderr)
+    counts = f"0 done, 0 failed, {last} not known. The first that is not known is line 1."
+    assert f"{counts} The output is incomplete." in done.stderr
+
+
+def test_a_second_ctrl_c_ends_a_command_whose_output_fills_up_afterwards(
+    start: Start, node: FakeNode, lines: Path
+) -> None:
+    with node.ledger.changed:
+        process = start("tx", "submit", lines, "--json", unread_seconds=0.1)
+        narrow_output(process)
+        interrupt(process, node)
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == 1
+    errors = process.communicate()[1]
+    assert "the rest of it is dropped" in errors
+    assert "The first that is not known is line 1." in errors
+
+
 def test_a_second_ctrl_c_ends_a_command_whose_output_nobody_reads(
     start: Start, node: FakeNode, lines: Path
 ) -> None:
     with node.ledger.changed:
-        process = start("tx", "submit", lines, "--json")
-        fcntl.fcntl(process.stdout, fcntl.F_SETPIPE_SZ, 4096)
+        process = start("tx", "submit", lines, "--json", unread_seconds=0.1)
+        narrow_output(process)
         interrupt(process, node)
+    assert process.stdout is not None
     select.select([process.stdout], [], [])  # the pipe's only page is taken
     process.send_signal(signal.SIGINT)
     assert process.wait() == 1
@@ -135,17 +180,22 @@ def test_a_second_ctrl_c_ends_a_command_whose_output_nobody_reads(
 
 
 @pytest.mark.parametrize("pressed", [False, True])
-def test_the_last_line_that_was_sent_is_named_when_the_reader_of_the_output_has_gone(
+def test_the_lines_in_flight_are_awaited_and_counted_when_the_reader_of_the_output_has_gone(
     start: Start, node: FakeNode, lines: Path, pressed: bool
 ) -> None:
     with node.ledger.changed:
         process = start("tx", "submit", lines, "--json")
         if pressed:
             interrupt(process, node)
+        assert process.stdout is not None
         process.stdout.close()
+    assert process.stderr is not None
     errors = process.stderr.read()
     assert process.wait() == 1
-    assert int(re.findall(r"No line after line (\d+)", errors)[0]) >= node.ledger.height > 0
+    cause, height = "Interrupted" if pressed else "Stopped", node.ledger.height
+    account = f"No line after line {height} was sent. Up to it: {height} done, 0 failed."
+    assert errors.startswith(f"{cause}. {account} The output is incomplete.\n")
+    assert 0 < height < 3_000
     assert "Traceback" not in errors
 
 

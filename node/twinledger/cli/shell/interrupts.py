@@ -1,5 +1,6 @@
 """Ctrl-C while a command's event loop runs, and while the command then reports what it did."""
 
+import _thread
 import asyncio
 import os
 import select
@@ -10,6 +11,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 Result = TypeVar("Result")
@@ -18,7 +20,8 @@ _STUCK_SECONDS: Final = 2.0
 """A press this long after one that had no effect raises KeyboardInterrupt wherever it comes."""
 _UNREAD_SECONDS: Final = 1.0
 """How long a full output may stay unread after a second press."""
-_DROPPED: Final = b"Nothing reads the output, so the rest of it is dropped.\n"
+_LOOK_SECONDS: Final = 0.1
+_DROPPED: Final = b"The output is blocked, so the rest of it is dropped.\n"
 
 
 class Interrupts:
@@ -36,6 +39,7 @@ class Interrupts:
         self._task: asyncio.Task[Any] | None = None
         self._unhandled_since: float | None = None
         self._watching_output = threading.Lock()
+        self._thread = threading.get_ident()
 
     def run(self, work: Callable[[], Awaitable[Result]]) -> Result:
         """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C was pressed.
@@ -76,14 +80,9 @@ class Interrupts:
         self.count += 1
         if self._task is not None:
             self._task.get_loop().call_soon_threadsafe(self._cancel, self._task)
-        if self.count > 1:
-            if not self._watching_output.acquire(blocking=False):
-                return
-            try:
-                if _drop_unread_output():
-                    self._unhandled_since = None
-            finally:
-                self._watching_output.release()
+        if self.count > 1 and self._watching_output.acquire(blocking=False):
+            # `Thread.start` needs a lock that the interrupted step may hold.
+            _thread.start_new_thread(self._drop_unread_output, ())
         if self._unhandled_since is None:
             self._unhandled_since = time.monotonic()
         elif time.monotonic() - self._unhandled_since >= _STUCK_SECONDS:
@@ -93,6 +92,23 @@ class Interrupts:
     def _cancel(self, task: asyncio.Task[Any]) -> None:
         self._unhandled_since = None
         task.cancel()
+
+    def _drop_unread_output(self) -> None:
+        """Until the process ends, unblocks it when it writes to a full pipe, as to a pager."""
+        if sys.platform == "win32":  # it can wait for sockets only
+            return
+        while True:
+            for stream in filter(None, (sys.__stderr__, sys.__stdout__)):
+                if not select.select([], [stream], [], _UNREAD_SECONDS)[1]:
+                    with Path(os.devnull).open("wb") as nowhere:
+                        os.dup2(nowhere.fileno(), stream.fileno())
+                    if sys.__stderr__ and select.select([], [sys.__stderr__], [], 0)[1]:
+                        with suppress(BrokenPipeError):
+                            os.write(sys.__stderr__.fileno(), _DROPPED)
+                    self._unhandled_since = None
+                    # The write that this interrupts is repeated, and then goes nowhere.
+                    signal.pthread_kill(self._thread, signal.SIGINT)
+            time.sleep(_LOOK_SECONDS)
 
 
 @contextmanager
@@ -110,18 +126,3 @@ def _woken_by_signals() -> Iterator[None]:
             previous = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
             undo.callback(signal.set_wakeup_fd, previous)
         yield
-
-
-def _drop_unread_output() -> bool:
-    """Unblocks a command that writes to a full pipe, as to a pager; returns whether it did."""
-    if sys.platform == "win32":  # it can wait for sockets only
-        return False
-    streams = [each.fileno() for each in (sys.__stdout__, sys.__stderr__) if each is not None]
-    unread = [each for each in streams if not select.select([], [each], [], _UNREAD_SECONDS)[1]]
-    for each in unread:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, each)  # the write that the signal has interrupted is repeated there
-        os.close(nowhere)
-    if unread and sys.__stderr__ is not None:
-        os.write(sys.__stderr__.fileno(), _DROPPED)
-    return bool(unread)

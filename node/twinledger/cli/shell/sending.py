@@ -39,7 +39,7 @@ class Sending:
     Attributes:
         co_signers: The identities that sign after the connection's own.
         interrupts: Runs the command's event loop.
-        interrupted: Set at the first Ctrl-C.
+        interrupted: Set at the first Ctrl-C, or by a command that must send no more.
         done: How many transactions that were sent singly took effect.
         unknown: The ids of those that are in flight, or whose outcome no node reported.
     """

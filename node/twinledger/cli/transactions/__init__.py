@@ -4,5 +4,5 @@ They submit operations that are written as JSON, and show transactions and block
 single kind of operation, so a new one needs no change here.
 
 Read in this order: ``tx`` (the commands), ``lines`` (their input), ``screening`` (its checks),
-``submitting`` and ``dry_run`` (the work of `tx submit`), ``block``.
+``submitting`` and ``dry_run`` (the work of `tx submit`), ``report`` (its output), ``block``.
 """

@@ -12,8 +12,8 @@ from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json_line, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.transactions.lines import Line, groups_of
+from twinledger.cli.transactions.report import print_failure
 from twinledger.cli.transactions.screening import Screening
-from twinledger.cli.transactions.submitting import print_failure
 from twinledger.client import Ledger, LedgerError, Operation, Rejected, Simulation
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.sending.sender import rejected

@@ -1,22 +1,15 @@
-"""The work of `tx submit` and `tx sign`: submit lines of JSON, and report each outcome."""
+"""The work of `tx submit` and `tx sign`: submit lines of JSON."""
 
-import asyncio
 import io
-import sys
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
-from typing import Self
 
 import click
-from rich.console import Console
-from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
-from twinledger.cli.shell.advice import completed, next_command
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, Target
-from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import (
     print_json,
-    print_json_line,
     print_warnings,
     wants_json,
     warnings_json,
@@ -25,16 +18,15 @@ from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sending import Sending
 from twinledger.cli.transactions.lines import Line, groups_of, only_transaction
+from twinledger.cli.transactions.report import Report
 from twinledger.cli.transactions.screening import Screening
 from twinledger.client import (
     Identity,
     Ledger,
     LedgerError,
-    OutcomeUnknown,
     Proof,
     Stage,
     TransactionReceipt,
-    TransactionResult,
     Wait,
     proofs,
 )
@@ -43,102 +35,6 @@ from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
-
-
-class Report:
-    """Counts and prints outcomes, with a progress display if standard error is a terminal.
-
-    Every line that was passed to the SDK is counted once, however the command ends.
-    """
-
-    def __init__(self) -> None:
-        self._progress = Progress(
-            SpinnerColumn(),
-            TextColumn("{task.description}"),
-            MofNCompleteColumn(),
-            TimeElapsedColumn(),
-            console=Console(stderr=True, soft_wrap=True),
-            transient=True,
-            disable=wants_json() or not sys.stderr.isatty(),
-        )
-        self._task = self._progress.add_task("tx submit", total=None)
-        self._in_flight: dict[int, tuple[Line, SignedTransaction]] = {}  # by position
-        self._answered = asyncio.Event()
-        self._sent = 0
-        self._last_line = 0
-        self._warned: set[str] = set()
-        self.done = 0
-        self.failed = 0
-
-    @property
-    def unknown(self) -> int:
-        """How many lines were sent, and have no known outcome."""
-        return self._sent - self.done - self.failed
-
-    def __enter__(self) -> Self:
-        self._progress.start()
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        try:
-            self._progress.stop()
-            self._print_rest()
-        finally:  # also if the reader of the output has gone, as Ctrl-C ends a whole pipeline
-            if kind is not None and issubclass(kind, KeyboardInterrupt | OSError):
-                rest = f"No line after line {self._last_line}" if self._sent else "Nothing"
-                click.echo(f"Interrupted. {rest} was sent.", err=True)
-
-    def _print_rest(self) -> None:
-        for position, (_line, transaction) in list(self._in_flight.items()):
-            error = OutcomeUnknown(transaction, "the command ended before its outcome came")
-            self.add_outcome(TransactionResult(position, transaction, None, error))
-        if not wants_json():
-            unknown = f", {self.unknown} not known" if self.unknown else ""
-            click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
-            print_warnings(sorted(self._warned))
-
-    async def wait_for_in_flight(self, count_max: int) -> None:
-        """Waits until at most so many lines have no outcome yet."""
-        while len(self._in_flight) > count_max:
-            self._answered.clear()
-            await self._answered.wait()
-
-    def add_sent(self, line: Line, transaction: SignedTransaction) -> None:
-        """Records that the transaction of this line is passed to the SDK."""
-        self._in_flight[self._sent] = line, transaction
-        self._sent, self._last_line = self._sent + 1, line.number
-        self._progress.update(self._task, total=self._sent)
-
-    def add_outcome(self, outcome: TransactionResult) -> None:
-        """Counts and prints the outcome of one transaction."""
-        (line, _), error = self._in_flight.pop(outcome.position), outcome.error
-        self._answered.set()
-        warnings = read_warnings(line.operations)
-        self._warned.update(warnings)
-        self._progress.advance(self._task)
-        if error is None:
-            self.done += 1
-        elif not isinstance(error, OutcomeUnknown):
-            self.failed += 1
-        if wants_json():
-            print_json_line(
-                {
-                    "line": line.number,
-                    "transaction_id": outcome.transaction.id,
-                    "stage": outcome.status.stage if outcome.status else None,
-                    "receipt": outcome.status.receipt if outcome.status else None,
-                    "error": error_json(error) if error else None,
-                    **warnings_json(warnings),
-                }
-            )
-        elif error is not None:
-            print_failure(line, error)
-
-
-def print_failure(line: Line, error: LedgerError) -> None:
-    """Prints the error of one line, for people."""
-    text = f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}"
-    click.echo(text, err=True)
 
 
 async def submit_lines(
@@ -152,6 +48,8 @@ async def submit_lines(
 ) -> None:
     """Submits every line as a transaction, with up to `window` of them in flight, until Ctrl-C.
 
+    An output that fails ends it as the first Ctrl-C does.
+
     Raises:
         LedgerError: A line is invalid, or would disclose a private value. With `check_first`
             nothing was sent; otherwise the lines before it have their outcomes by then.
@@ -160,21 +58,8 @@ async def submit_lines(
     if check_first:
         await screening.check_file(file)
 
-    async def screened() -> AsyncIterator[list[Line]]:
-        async for group in groups_of(file, min(window, TRANSACTIONS_MAX)):
-            # Lines are signed only when there is room for them, so none waits while it ages.
-            await report.wait_for_in_flight(window - len(group))
-            await screening.look_up(line.operations for line in group)
-            for count, line in enumerate(group):
-                try:
-                    await screening.check(line.operations, line.number)
-                except LedgerError:
-                    yield group[:count]
-                    raise
-            yield group
-
     async def transactions() -> AsyncIterator[SignedTransaction]:
-        groups = screened()
+        groups = _screened(file, screening, report, window)
         while (group := await sending.unless_interrupted(anext(groups, None))) is not None:
             signed = ledger.sign_many([line.operations for line in group])
             for line, transaction in zip(group, signed, strict=True):
@@ -184,6 +69,25 @@ async def submit_lines(
     with sending.in_flight():
         async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
             report.add_outcome(outcome)
+            if report.output_error:
+                sending.interrupted.set()  # send no more, but learn the outcomes of the rest
+
+
+async def _screened(
+    file: io.BufferedIOBase, screening: Screening, report: Report, window: int
+) -> AsyncIterator[list[Line]]:
+    """Yields groups of lines that may be sent, each once the window has room for it."""
+    async for group in groups_of(file, min(window, TRANSACTIONS_MAX)):
+        # Lines are signed only when there is room for them, so none waits while it ages.
+        await report.wait_for_in_flight(window - len(group))
+        await screening.look_up(line.operations for line in group)
+        for count, line in enumerate(group):
+            try:
+                await screening.check(line.operations, line.number)
+            except LedgerError:
+                yield group[:count]
+                raise
+        yield group
 
 
 def sign_line(

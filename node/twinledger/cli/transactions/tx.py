@@ -22,8 +22,8 @@ from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.dry_run import simulate_lines
+from twinledger.cli.transactions.report import Report
 from twinledger.cli.transactions.submitting import (
-    Report,
     sign_line,
     submit_lines,
     submit_with_receipt,

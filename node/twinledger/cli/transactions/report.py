@@ -1,0 +1,153 @@
+"""What `tx submit` prints: the outcome of each line, and how far the lines got."""
+
+import asyncio
+import sys
+from typing import Self
+
+import click
+from rich.console import Console
+from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
+
+from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.failures import error_json
+from twinledger.cli.shell.output import (
+    print_json_line,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
+from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.transactions.lines import Line
+from twinledger.client import (
+    LedgerError,
+    OutcomeUnknown,
+    TransactionResult,
+)
+from twinledger.client.sending.transactions import SignedTransaction
+
+
+class Report:
+    """Counts and prints outcomes, with a progress display if standard error is a terminal.
+
+    Every line that was passed to the SDK is counted once, however the command ends.
+
+    Attributes:
+        output_error: Why nothing more can be printed, as when the reader of a pipe has gone.
+    """
+
+    def __init__(self) -> None:
+        self._progress = Progress(
+            SpinnerColumn(),
+            TextColumn("{task.description}"),
+            MofNCompleteColumn(),
+            TimeElapsedColumn(),
+            console=Console(stderr=True, soft_wrap=True),
+            transient=True,
+            disable=wants_json() or not sys.stderr.isatty(),
+        )
+        self._task = self._progress.add_task("tx submit", total=None)
+        self._in_flight: dict[int, tuple[Line, SignedTransaction]] = {}  # by position
+        self._answered = asyncio.Event()
+        self._sent = 0
+        self._last_line = 0
+        self._first_unknown: int | None = None
+        self._warned: set[str] = set()
+        self.done = 0
+        self.failed = 0
+        self.output_error: OSError | None = None
+
+    @property
+    def unknown(self) -> int:
+        """How many lines were sent, and have no known outcome."""
+        return self._sent - self.done - self.failed
+
+    def __enter__(self) -> Self:
+        self._progress.start()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        is_whole = False
+        try:
+            self._progress.stop()
+            self._print_rest()
+            is_whole = self.output_error is None
+        finally:
+            if kind is KeyboardInterrupt or not is_whole:
+                cause = "Interrupted." if kind is KeyboardInterrupt else "Stopped."
+                cut = "" if is_whole else " The output is incomplete."
+                click.echo(f"{cause} {self._account()}{cut}", err=True)
+        if self.output_error and kind in (None, KeyboardInterrupt):
+            raise self.output_error
+
+    def _account(self) -> str:
+        """Says how far the lines got, also to a user whose output has not arrived."""
+        if not self._sent:
+            return "Nothing was sent."
+        in_flight = (line.number for line, _ in self._in_flight.values())
+        first = min(filter(None, (self._first_unknown, *in_flight)), default=None)
+        unknown = f" The first that is not known is line {first}." if first else ""
+        return f"No line after line {self._last_line} was sent. Up to it: {self._counts()}{unknown}"
+
+    def _counts(self) -> str:
+        unknown = f", {self.unknown} not known" if self.unknown else ""
+        return f"{self.done} done, {self.failed} failed{unknown}."
+
+    def _print_rest(self) -> None:
+        for position, (_line, transaction) in list(self._in_flight.items()):
+            error = OutcomeUnknown(transaction, "the command ended before its outcome came")
+            self.add_outcome(TransactionResult(position, transaction, None, error))
+        if not wants_json():
+            click.echo(self._counts())
+            print_warnings(sorted(self._warned))
+
+    async def wait_for_in_flight(self, count_max: int) -> None:
+        """Waits until at most so many lines have no outcome yet."""
+        while len(self._in_flight) > count_max:
+            self._answered.clear()
+            await self._answered.wait()
+
+    def add_sent(self, line: Line, transaction: SignedTransaction) -> None:
+        """Records that the transaction of this line is passed to the SDK."""
+        self._in_flight[self._sent] = line, transaction
+        self._sent, self._last_line = self._sent + 1, line.number
+        self._progress.update(self._task, total=self._sent)
+
+    def add_outcome(self, outcome: TransactionResult) -> None:
+        """Counts and prints the outcome of one transaction."""
+        (line, _), error = self._in_flight.pop(outcome.position), outcome.error
+        self._answered.set()
+        if error is None:
+            self.done += 1
+        elif isinstance(error, OutcomeUnknown):
+            self._first_unknown = min(self._first_unknown or line.number, line.number)
+        else:
+            self.failed += 1
+        self._progress.advance(self._task)
+        if self.output_error is None:
+            try:
+                self._print_outcome(line, outcome)
+            except OSError as failure:
+                self.output_error = failure
+
+    def _print_outcome(self, line: Line, outcome: TransactionResult) -> None:
+        error, warnings = outcome.error, read_warnings(line.operations)
+        self._warned.update(warnings)
+        if wants_json():
+            print_json_line(
+                {
+                    "line": line.number,
+                    "transaction_id": outcome.transaction.id,
+                    "stage": outcome.status.stage if outcome.status else None,
+                    "receipt": outcome.status.receipt if outcome.status else None,
+                    "error": error_json(error) if error else None,
+                    **warnings_json(warnings),
+                }
+            )
+        elif error is not None:
+            print_failure(line, error)
+
+
+def print_failure(line: Line, error: LedgerError) -> None:
+    """Prints the error of one line, for people."""
+    text = f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}"
+    click.echo(text, err=True)
