@@ -199,6 +199,47 @@ def test_the_lines_in_flight_are_awaited_and_counted_when_the_reader_of_the_outp
     assert "Traceback" not in errors
 
 
+def test_an_output_that_has_failed_does_not_hide_an_invalid_line(start: Start) -> None:
+    process = start("tx", "submit", "-")
+    assert process.stdout is not None
+    process.stdout.close()
+    errors = process.communicate(f"{UPDATE % 1}not JSON\n")[1]
+    assert process.returncode == 1
+    assert re.search(r"Up to it: 1 done, 0 failed\..*\nError BAD_REQUEST.*line 2", errors)
+
+
+def test_the_first_ctrl_c_waits_also_if_it_has_ended_the_reader_of_standard_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    sending, answered, steps = Sending([]), asyncio.Event(), []
+
+    def broken(*_, **__) -> None:
+        asyncio.get_running_loop().call_soon(answered.set)
+        raise BrokenPipeError
+
+    async def work() -> None:
+        with sending.in_flight():
+            signal.raise_signal(signal.SIGINT)
+            await answered.wait()
+            steps.append("outcome")
+
+    monkeypatch.setattr("click.echo", broken)
+    with pytest.raises(KeyboardInterrupt):
+        sending.interrupts.run(lambda: sending.run(work()))
+    assert steps == ["outcome"]
+
+
+def test_a_transaction_whose_proof_ctrl_c_prevents_is_named_with_the_command_to_prove_it(
+    start: Start, node: FakeNode, tmp_path: Path
+) -> None:
+    (tmp_path / "one.jsonl").write_text(UPDATE % 1)
+    with node.ledger.changed:
+        process = start("tx", "submit", tmp_path / "one.jsonl", "--receipt", tmp_path / "proof")
+        interrupt(process, node)
+    sent = transaction_id(SignedTransaction.FromString(node.received[0]).body).hex()
+    assert f"tx prove {sent}" in process.communicate()[1]
+
+
 def test_a_line_of_standard_input_is_done_before_the_next_comes_and_ctrl_c_needs_none(
     start: Start,
 ) -> None:

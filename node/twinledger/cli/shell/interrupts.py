@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TextIO, TypeVar
 
 Result = TypeVar("Result")
 
@@ -100,8 +100,7 @@ class Interrupts:
         while True:
             for stream in filter(None, (sys.__stderr__, sys.__stdout__)):
                 if not select.select([], [stream], [], _UNREAD_SECONDS)[1]:
-                    with Path(os.devnull).open("wb") as nowhere:
-                        os.dup2(nowhere.fileno(), stream.fileno())
+                    drop_output(stream)
                     if sys.__stderr__ and select.select([], [sys.__stderr__], [], 0)[1]:
                         with suppress(BrokenPipeError):
                             os.write(sys.__stderr__.fileno(), _DROPPED)
@@ -109,6 +108,12 @@ class Interrupts:
                     # The write that this interrupts is repeated, and then goes nowhere.
                     signal.pthread_kill(self._thread, signal.SIGINT)
             time.sleep(_LOOK_SECONDS)
+
+
+def drop_output(stream: TextIO) -> None:
+    """Sends what a stream has buffered, and all that is written to it later, nowhere."""
+    with Path(os.devnull).open("wb") as nowhere:
+        os.dup2(nowhere.fileno(), stream.fileno())
 
 
 @contextmanager

@@ -6,7 +6,7 @@ transactions that the SDK builds by itself, and no command can forget to pass th
 
 import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -99,7 +99,8 @@ class Sending:
         except asyncio.CancelledError:
             self.interrupted.set()
             if self._in_flight and self.interrupts.count <= 1:
-                click.echo(_WAITING, err=True)
+                with suppress(OSError):  # Ctrl-C has ended the reader of a pipe too
+                    click.echo(_WAITING, err=True)
                 await self._idle.wait()
             raise
         finally:

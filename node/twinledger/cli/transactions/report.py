@@ -2,6 +2,8 @@
 
 import asyncio
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Self
 
 import click
@@ -10,6 +12,7 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 
 from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.failures import error_json
+from twinledger.cli.shell.interrupts import drop_output
 from twinledger.cli.shell.output import (
     print_json_line,
     print_warnings,
@@ -76,7 +79,7 @@ class Report:
                 cause = "Interrupted." if kind is KeyboardInterrupt else "Stopped."
                 cut = "" if is_whole else " The output is incomplete."
                 click.echo(f"{cause} {self._account()}{cut}", err=True)
-        if self.output_error and kind in (None, KeyboardInterrupt):
+        if self.output_error and kind is None:
             raise self.output_error
 
     def _account(self) -> str:
@@ -97,8 +100,21 @@ class Report:
             error = OutcomeUnknown(transaction, "the command ended before its outcome came")
             self.add_outcome(TransactionResult(position, transaction, None, error))
         if not wants_json():
-            click.echo(self._counts())
-            print_warnings(sorted(self._warned))
+            with self._printing():
+                click.echo(self._counts())
+                print_warnings(sorted(self._warned))
+
+    @contextmanager
+    def _printing(self) -> Iterator[None]:
+        """Keeps an error of the output for the end, where it hides no other."""
+        try:
+            yield
+        except OSError as error:
+            self.output_error = self.output_error or error
+            try:
+                sys.stdout.flush()
+            except OSError:  # it would fail again at the exit, and change the exit code
+                drop_output(sys.stdout)
 
     async def wait_for_in_flight(self, count_max: int) -> None:
         """Waits until at most so many lines have no outcome yet."""
@@ -124,10 +140,8 @@ class Report:
             self.failed += 1
         self._progress.advance(self._task)
         if self.output_error is None:
-            try:
+            with self._printing():
                 self._print_outcome(line, outcome)
-            except OSError as failure:
-                self.output_error = failure
 
     def _print_outcome(self, line: Line, outcome: TransactionResult) -> None:
         error, warnings = outcome.error, read_warnings(line.operations)

@@ -112,11 +112,13 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
     """
     content = only_transaction(file, "--receipt")
     _check_writable(out)
+    took_effect = list[TransactionReceipt]()
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
         await Screening(ledger).check(content)
         transaction = ledger.sign(*content)
         receipt = await ledger.send(transaction)
+        took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
             receipt = await ledger.send(transaction, certified=True)
@@ -125,7 +127,12 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
             detail = _with_effect_note(error.detail, receipt, proof_file=out)
             raise LedgerError(error.code, detail, error.retry_after_us) from error
 
-    receipt, proof = connection.run(work)
+    try:
+        receipt, proof = connection.run(work)
+    except KeyboardInterrupt:
+        for each in took_effect:
+            click.echo(f"The {_with_effect_note('', each, proof_file=out)}", err=True)
+        raise
     try:
         save_proof(proof, out)
     except click.FileError as error:
