@@ -341,14 +341,7 @@ def test_two_ctrl_c_while_a_line_is_counted_do_not_break_into_a_command(
     talk: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
-    add_sent = Report.add_sent
-
-    def pressing_twice(*arguments) -> None:
-        signal.raise_signal(signal.SIGINT)
-        signal.raise_signal(signal.SIGINT)
-        add_sent(*arguments)
-
-    monkeypatch.setattr(Report, "add_sent", pressing_twice)
+    monkeypatch.setattr(Report, "add_sent", pressing_before(pressing_before(Report.add_sent)))
     done = talk("tx", "submit", "-", text=UPDATE % 1)
     assert done.exit_code == 1
     assert "No line after line 1 was sent." in done.stderr

@@ -1,4 +1,4 @@
-"""What `tx submit` prints: the outcome of each line, and how far the lines got."""
+"""The output of `tx submit`: each line's result, the progress display, and the summary."""
 
 import asyncio
 import sys
@@ -83,7 +83,7 @@ class Report:
             raise self.output_error
 
     def _account(self) -> str:
-        """Says how far the lines got, also to a user whose output has not arrived."""
+        """Returns the last line that was sent, the counts, and the first unknown line."""
         if not self._sent:
             return "Nothing was sent."
         in_flight = (line.number for line, _ in self._in_flight.values())
