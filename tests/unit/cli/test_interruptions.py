@@ -133,20 +133,38 @@ def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
     assert f"No line after line {len(printed)} was sent." in done.stderr
 
 
+@pytest.mark.parametrize("cut_at", ["Progress.stop", "print_json_line"])
 def test_a_list_that_ctrl_c_cuts_off_is_called_incomplete_and_still_counted(
-    talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch
+    talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch, cut_at: str
 ) -> None:
     def stuck(*_) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
     monkeypatch.setattr(Report, "add_sent", pressing_before(Report.add_sent))
-    monkeypatch.setattr(report, "print_json_line", stuck)
+    monkeypatch.setattr(f"{report.__name__}.{cut_at}", stuck)
     with node.ledger.changed:
         done = talk("tx", "submit", lines, "--json")
     (last,) = re.findall(r"No line after line (\d+)", done.stderr)
     counts = f"0 done, 0 failed, {last} not known. The first that is not known is line 1."
     assert f"{counts} The output is incomplete." in done.stderr
+
+
+@pytest.mark.parametrize(("presses", "watchers"), [(1, 0), (2, 1), (3, 1)])
+def test_output_is_dropped_only_from_the_second_ctrl_c_on(
+    monkeypatch: pytest.MonkeyPatch, presses: int, watchers: int
+) -> None:
+    started = []
+    monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
+    monkeypatch.setattr("_thread.start_new_thread", lambda watch, _: started.append(watch))
+
+    async def work() -> None:
+        for _ in range(presses):
+            signal.raise_signal(signal.SIGINT)
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupts.Interrupts().run(work)
+    assert len(started) == watchers
 
 
 def test_a_second_ctrl_c_ends_a_command_whose_output_fills_up_afterwards(
