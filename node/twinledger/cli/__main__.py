@@ -4,6 +4,7 @@ import gc
 import os
 
 from twinledger.cli.root import root
+from twinledger.cli.shell.streams import drop_failed_output
 
 
 def prepare() -> None:
@@ -22,6 +23,10 @@ def main() -> None:
     prepare()
     try:
         root(prog_name="twinledger")
+    except (SystemExit, OSError) as end:
+        if isinstance(end, OSError) or end.code:
+            drop_failed_output()
+        raise
     finally:
         # Else the interpreter spends a fifth of a short command on freeing its modules at exit.
         gc.freeze()

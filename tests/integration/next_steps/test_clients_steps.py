@@ -1,5 +1,6 @@
 """The steps that a client of a running ledger is told work as they are printed."""
 
+import errno
 import json
 import shutil
 from collections.abc import Iterator
@@ -65,6 +66,18 @@ def test_the_missing_proof_of_a_transaction_that_took_effect_is_fetched_later(
         patch.setattr(Ledger, "prove", lost)
         output = user.fail("CONNECTION_LOST", *submit, text=CREATE % "unproven")
     user.follow(Step.VERIFY, user.follow(Step.PROVE_TRANSACTION, output))
+
+
+def test_a_transaction_whose_proof_cannot_be_printed_is_said_to_have_taken_effect(
+    user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
+):
+    def full(*_: object) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("twinledger.cli.transactions.submitting.print_proof", full)
+    submit = ("tx", "submit", "-", "--receipt", "p", "--devnet", devnet)
+    output = user.fail("DISK_FULL", *submit, text=CREATE % "unprinted")
+    assert "The transaction took effect, and its proof is in p." in output
 
 
 def test_an_unknown_outcome_is_asked_for_by_its_id(

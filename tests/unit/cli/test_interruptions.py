@@ -217,6 +217,24 @@ def test_the_lines_in_flight_are_awaited_and_counted_when_the_reader_of_the_outp
     assert "Traceback" not in errors
 
 
+@pytest.mark.parametrize("errors_too", [False, True])
+def test_any_command_exits_with_1_if_the_disk_of_its_output_is_full(
+    profile: Path, monkeypatch: pytest.MonkeyPatch, errors_too: bool
+) -> None:
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    words = ["tx", "sign", "-", "--profile", str(profile)]
+    with Path("/dev/full").open("w") as full:
+        done = subprocess.run(
+            [sys.executable, "-c", PROGRAM.replace("UNREAD;", "600;"), *words],
+            input=(UPDATE % 1).encode(),
+            stdout=full,
+            stderr=full if errors_too else subprocess.PIPE,
+            check=False,
+        )
+    assert done.returncode == 1
+    assert errors_too or b"DISK_FULL" in done.stderr
+
+
 def test_an_output_that_has_failed_does_not_hide_an_invalid_line(start: Start) -> None:
     process = start("tx", "submit", "-")
     assert process.stdout is not None

@@ -11,8 +11,9 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from pathlib import Path
-from typing import Any, Final, TextIO, TypeVar
+from typing import Any, Final, TypeVar
+
+from twinledger.cli.shell.streams import drop_output
 
 Result = TypeVar("Result")
 
@@ -108,12 +109,6 @@ class Interrupts:
                     # The write that this interrupts is repeated, and then goes nowhere.
                     signal.pthread_kill(self._thread, signal.SIGINT)
             time.sleep(_LOOK_SECONDS)
-
-
-def drop_output(stream: TextIO) -> None:
-    """Sends what a stream has buffered, and all that is written to it later, nowhere."""
-    with Path(os.devnull).open("wb") as nowhere:
-        os.dup2(nowhere.fileno(), stream.fileno())
 
 
 @contextmanager

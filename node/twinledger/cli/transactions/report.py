@@ -12,7 +12,6 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 
 from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.interrupts import drop_output
 from twinledger.cli.shell.output import (
     print_json_line,
     print_warnings,
@@ -111,10 +110,6 @@ class Report:
             yield
         except OSError as error:
             self.output_error = self.output_error or error
-            try:
-                sys.stdout.flush()
-            except OSError:  # it would fail again at the exit, and change the exit code
-                drop_output(sys.stdout)
 
     async def wait_for_in_flight(self, count_max: int) -> None:
         """Waits until at most so many lines have no outcome yet."""

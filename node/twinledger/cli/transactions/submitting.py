@@ -137,7 +137,20 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
         save_proof(proof, out)
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
-    warnings = read_warnings(content)
+    try:
+        _print_receipt(receipt, proof, out, connection, read_warnings(content))
+    except OSError:
+        click.echo(f"The transaction took effect, and its proof is in {out}.", err=True)
+        raise
+
+
+def _print_receipt(
+    receipt: TransactionReceipt,
+    proof: Proof,
+    out: Path,
+    connection: Connection,
+    warnings: Sequence[str],
+) -> None:
     if wants_json():
         status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
         print_json(
