@@ -69,6 +69,7 @@ from twinledger.client.sending.recording import Unrecorded as Unrecorded
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.sending.window import TransactionResult as TransactionResult
+from twinledger.client.warning import LedgerWarning as LedgerWarning
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
 from twinledger.consortium.identities import IdentityRecord as IdentityRecord

@@ -37,11 +37,13 @@ class Page(Generic[Item_co]):
         items: Its entries.
         next: The `after` of the next page, safe in a URL; None on the last page.
         height: The height of this page and of all later ones.
+        warnings: Why the list may not be what was meant. Only a first page has any.
     """
 
     items: tuple[Item_co, ...]
     next: str | None
     height: int
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

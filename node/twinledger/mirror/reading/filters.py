@@ -72,6 +72,7 @@ class Filter:
 
     Attributes:
         id_parts: Texts that the id contains, in any case.
+        subtypes: Whether `model` includes its subtypes and later versions, and may be a short name.
     """
 
     model: str | None = None
@@ -79,6 +80,7 @@ class Filter:
     retired: bool | None = None
     id_parts: tuple[str, ...] = ()
     conditions: tuple[Condition, ...] = ()
+    subtypes: bool = False
 
 
 EVERY_TWIN: Final = Filter()
