@@ -99,11 +99,14 @@ def keys_of(path: str) -> tuple[str, ...]:
 
 def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
     """Reads pairs such as ``("pressure.gt", "5")``, or raises BAD_FILTER."""
-    result = EVERY_TWIN
-    for name, text in parameters:
+    result, pairs = EVERY_TWIN, list(parameters)
+    has_model = any(name == "model" for name, _ in pairs)
+    for name, text in pairs:
         if len(text) > _TEXT_LENGTH_MAX:
             raise _refusal(name, f"a value has at most {_TEXT_LENGTH_MAX:,} characters")
-        if name in _FIELDS:
+        if name == "subtypes" and has_model:
+            result = replace(result, subtypes=_truth(name, text))
+        elif name in _FIELDS:
             result = _with_field(result, name, _storable(name, text))
         else:
             result = replace(result, conditions=(*result.conditions, _condition(name, text)))

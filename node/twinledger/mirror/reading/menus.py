@@ -16,7 +16,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import chain
+from twinledger.mirror.reading import chain, model_scope
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import rights
@@ -132,10 +132,11 @@ def _after_strays(times: Sequence[int], latest_us: int) -> int:
 def _examined(view: View, where: Filter, twins: int) -> Iterator[tuple[str, Select[Any]]]:
     """Yields the most used models, each with a query for the first ids of its share of `twins`."""
     view = view.at(view.newest_height)
-    models = [model for model, _ in twins_by_model(view) if where.model in (None, model)]
+    wanted = model_scope.wanted(view, where)
+    models = [model for model, _ in twins_by_model(view) if wanted is None or model in wanted]
     del models[MODELS_EXAMINED:]
     for model in models:
-        ids = Selection.of(view, replace(where, model=model)).ids()
+        ids = Selection.of(view, replace(where, model=model, subtypes=False)).ids()
         yield model, ids.order_by(*ids.selected_columns).limit(twins // len(models))
 
 

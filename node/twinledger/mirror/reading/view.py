@@ -1,8 +1,8 @@
 """The ledger at one height, as one identity may see it. Every question takes such a view."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, Self
+from typing import Any, Final, Self, TypeVar
 
 from sqlalchemy import Connection, Executable, select
 
@@ -13,6 +13,8 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
+
+Result = TypeVar("Result")
 
 LARGE_CHARACTERS_MAX: Final = 8 << 20
 """The JSON of all large values that one question may fetch."""
@@ -50,6 +52,7 @@ class View:
     history_from: int
     brief: bool = False
     allowance: Allowance = field(default_factory=Allowance, compare=False)
+    _results: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
     @classmethod
     def open(cls, connection: Connection, identity: str, now_us: int) -> Self:
@@ -111,6 +114,13 @@ class View:
     def twin(self, twin_id: str) -> TwinRecord:
         """Returns a twin's newest record. Raises TWIN_NOT_FOUND, also for a hidden twin."""
         return self.visibility.load(names.twin_id(twin_id))
+
+    def once(self, key: Hashable, compute: Callable[[], Result]) -> Result:
+        """Returns ``compute()``, which runs once for each key in all views of one question."""
+        if key not in self._results:
+            self._results[key] = compute()
+        result: Result = self._results[key]
+        return result
 
     def rows(self, statement: Executable) -> Sequence[Any]:
         """Returns all rows of a query."""

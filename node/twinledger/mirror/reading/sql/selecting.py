@@ -28,6 +28,7 @@ from sqlalchemy import (
 
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.schema import TEXT_PREFIX
+from twinledger.mirror.reading import model_scope
 from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -116,13 +117,13 @@ class Selection:
     def by_fields(self, twin: FromClause) -> list[Sql]:
         """Returns conditions on the columns of `twins`, whose indexes are in order of id."""
         fields = () if self.moment.from_history else self._fields()
-        return [twin.c[name] == wanted for name, wanted in fields]
+        return [twin.c[name].in_(wanted) for name, wanted in fields]
 
     def includes(self, twin_id: Sql) -> Sql:
         """Returns the condition on a twin's id, by lookups alone."""
         moment = self.moment
         tests = [twin_id.icontains(part, autoescape=True) for part in self.where.id_parts]
-        tests += [moment.field(twin_id, name) == wanted for name, wanted in self._fields()]
+        tests += [moment.field(twin_id, name).in_(wanted) for name, wanted in self._fields()]
         tests += [self._meets(twin_id, condition) for condition in self.where.conditions]
         if moment.from_history:
             tests.append(moment.field(twin_id, "owner").is_not(None))
@@ -137,7 +138,7 @@ class Selection:
             return select(update.c.twin_id).where(update.c.height > self.view.height)
         best, twin = None, alias(schema.twins, "narrowest")
         by_field = [
-            select(twin.c.twin_id).where(twin.c[name] == wanted)
+            select(twin.c.twin_id).where(twin.c[name].in_(wanted))
             for name, wanted in self._fields()
             if name != "retired" and not self.moment.from_history
         ]
@@ -159,9 +160,11 @@ class Selection:
                 queries.append(union_all(*(_indexed_ids(each, condition) for each in rows)))
         return queries
 
-    def _fields(self) -> Sequence[tuple[str, object]]:
-        wanted = {name: getattr(self.where, name) for name in ("model", "owner", "retired")}
-        return [(name, value) for name, value in wanted.items() if value is not None]
+    def _fields(self) -> Sequence[tuple[str, Sequence[object]]]:
+        wanted = {name: getattr(self.where, name) for name in ("owner", "retired")}
+        fields = [(name, [value]) for name, value in wanted.items() if value is not None]
+        models = model_scope.wanted(self.view, self.where)
+        return fields if models is None else [("model", sorted(models)), *fields]
 
     def _meets(self, twin_id: Sql, condition: Condition) -> Sql:
         keys = self.keys(condition.path)
