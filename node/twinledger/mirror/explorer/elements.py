@@ -78,9 +78,23 @@ def link(words: str, href: str, classes: str = "", **attributes: Any) -> Tag:
     return Tag("a", classes, words, href=href, **attributes)
 
 
-def twin_link(twin_id: str, at: str = "") -> Tag:
+def twin_link(twin_id: str, at: str = "", *, retired: bool = False) -> Tag:
     """Adds a twin's id as a link to its page, at the time of a slider if one is given."""
-    return link(twin_id, address(f"/twins/{twin_id}", {"at": at}), "name")
+    name = link(twin_id, address(f"/twins/{twin_id}", {"at": at}), "name")
+    if retired:
+        text(" ")
+        retired_mark()
+    return name
+
+
+def retired_mark() -> Tag:
+    """Adds the mark that a retired twin has wherever it is named."""
+    return badge("retired", "attention")
+
+
+def term(words: str, technical: str, classes: str = "") -> Tag:
+    """Adds a model's word for something, whose technical name shows under the pointer."""
+    return Tag("span", classes, words, title=None if technical == words else technical)
 
 
 def rule_address(version_id: str, **parameters: str) -> str:
@@ -201,6 +215,12 @@ def alarm(headline: str, advice: str = "", tone: Tone = "attention") -> None:
         line(headline, "name")
         if advice:
             line(advice)
+
+
+def warnings(texts: Iterable[str]) -> None:
+    """Adds the reasons why an answer may not be what was meant, if it has any."""
+    for each in texts:
+        Tag("div", "alarm warning", each, role="status")
 
 
 def problem(error: LedgerError) -> None:
