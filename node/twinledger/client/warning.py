@@ -1,7 +1,14 @@
 """Tells a program of a trap that the ledger would not report: the call itself goes on."""
 
+import sys
 import warnings
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Final, NamedTuple
+
+_REMEMBERED_MAX: Final = 1024
+_NOT_THE_CALLER: Final = frozenset({"twinledger", "asyncio", "contextlib"})
 
 
 class LedgerWarning(UserWarning):
@@ -11,7 +18,56 @@ class LedgerWarning(UserWarning):
     """
 
 
+class _Line(NamedTuple):
+    file: str
+    number: int
+    module: str
+
+
+_waiting_line: Final = ContextVar[_Line | None]("waiting_line", default=None)
+_receiver: Final = ContextVar[Callable[[str], None] | None]("receiver", default=None)
+_registry: Final[dict[Any, Any]] = {}
+"""What Python has displayed. Its own registries never forget, and our texts name twins."""
+
+
 def warn(texts: Iterable[str]) -> None:
-    """Issues each text as a `LedgerWarning`."""
+    """Issues each text as a `LedgerWarning`, at the line of the program that called the SDK."""
     for text in texts:
-        warnings.warn(text, LedgerWarning, stacklevel=3)
+        if receive := _receiver.get():
+            receive(text)
+            continue
+        if len(_registry) > _REMEMBERED_MAX:
+            _registry.clear()
+        line = _waiting_line.get() or _calling_line()
+        warnings.warn_explicit(text, LedgerWarning, line.file, line.number, line.module, _registry)
+
+
+@contextmanager
+def redirected(receive: Callable[[str], None]) -> Iterator[None]:
+    """Hands the warnings of a block, and of the tasks that it starts, to a function instead."""
+    token = _receiver.set(receive)
+    try:
+        yield
+    finally:
+        _receiver.reset(token)
+
+
+@contextmanager
+def from_this_line() -> Iterator[None]:
+    """Makes tasks that a block starts in another thread warn at the line that waits for them."""
+    token = _waiting_line.set(_calling_line())
+    try:
+        yield
+    finally:
+        _waiting_line.reset(token)
+
+
+def _calling_line() -> _Line:
+    frame = sys._getframe(1)  # noqa: SLF001 - `inspect.stack` would read the source files
+    while frame.f_back and _module(frame.f_globals).partition(".")[0] in _NOT_THE_CALLER:
+        frame = frame.f_back
+    return _Line(frame.f_code.co_filename, frame.f_lineno, _module(frame.f_globals))
+
+
+def _module(variables: dict[str, Any]) -> str:
+    return str(variables.get("__name__", "twinledger"))  # generated code has no name

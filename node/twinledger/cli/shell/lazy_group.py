@@ -14,7 +14,7 @@ from click.shell_completion import CompletionItem
 
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report
-from twinledger.cli.shell.output import use_json, wants_json
+from twinledger.cli.shell.output import sdk_warnings_printed, use_json, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
 _OUTPUT_ERRORS: Final = {
@@ -111,7 +111,8 @@ class LazyGroup(ExampledGroup):
         if "--json" in ctx.args:
             use_json()  # even if the command line cannot be parsed as far as that option
         try:
-            return self._invoke(ctx)
+            with sdk_warnings_printed():
+                return self._invoke(ctx)
         except LedgerError as error:
             report(error)
             ctx.exit(1)

@@ -1,18 +1,21 @@
 """Prints the output of commands: JSON for programs, plain lines and tables for people."""
 
 import json
-from collections.abc import Iterable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, Final
 
 import click
 
+from twinledger.client.warning import redirected
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.checking import rendering
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"
+_WARNINGS: Final = "twinledger.cli.warnings"
+_WARNINGS_MAX: Final = 1000
 
 
 def use_json() -> None:
@@ -70,6 +73,46 @@ def table_text(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)
 
 
+class _SdkWarnings:
+    """The warnings that the SDK gives during one command. Each text counts once.
+
+    People get them at once. With `--json` they wait for the next object that has `warnings`.
+    """
+
+    def __init__(self, meta: dict[str, Any]) -> None:
+        self._meta = meta
+        self._seen: set[str] = set()
+        self.waiting: list[str] = []
+
+    def add(self, text: str) -> None:
+        if text in self._seen:
+            return
+        if len(self._seen) >= _WARNINGS_MAX:
+            self._seen.clear()
+        self._seen.add(text)
+        self.waiting.append(printable(text))
+        if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
+            print_warnings(self.take())
+
+    def take(self) -> list[str]:
+        taken, self.waiting = self.waiting, []
+        return taken
+
+
+@contextmanager
+def sdk_warnings_printed() -> Iterator[None]:
+    """Prints the SDK's warnings during a command; an error in JSON stays alone on its stream."""
+    meta = click.get_current_context().meta
+    meta[_WARNINGS] = warnings = _SdkWarnings(meta)
+    try:
+        with redirected(warnings.add):
+            yield
+    except click.exceptions.Exit:
+        print_warnings(warnings.take())
+        raise
+    print_warnings(warnings.take())
+
+
 def print_warnings(warnings: Iterable[str]) -> None:
     """Prints warnings on standard error."""
     for warning in warnings:
@@ -77,8 +120,13 @@ def print_warnings(warnings: Iterable[str]) -> None:
 
 
 def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:
-    """Returns the entry that warnings add to a JSON object; none if there are no warnings."""
-    return {"warnings": list(warnings)} if warnings else {}
+    """Returns the entry that warnings add to a JSON object; none if there are no warnings.
+
+    It includes those that the SDK has given since the previous call.
+    """
+    of_sdk = click.get_current_context().meta.get(_WARNINGS)
+    texts = [*dict.fromkeys([*(of_sdk.take() if of_sdk else ()), *warnings])]
+    return {"warnings": texts} if texts else {}
 
 
 def time_text(time_us: int | None) -> str | None:

@@ -15,6 +15,7 @@ from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
+from twinledger.client.warning import from_this_line
 
 Result = TypeVar("Result")
 Item = TypeVar("Item")
@@ -72,7 +73,8 @@ class LoopThread:
             if inspect.iscoroutine(awaitable):
                 awaitable.close()
             raise client_closed()
-        future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
+        with from_this_line():
+            future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
         try:
             return future.result()
         except BaseException:

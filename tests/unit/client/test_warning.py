@@ -1,0 +1,57 @@
+"""Warnings of the SDK: where they point, what they keep, and how the command line prints them."""
+
+import asyncio
+import json
+import sys
+import warnings
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from twinledger.cli.shell.lazy_group import LazyGroup
+from twinledger.cli.shell.output import print_json, use_json, warnings_json
+from twinledger.client import LedgerWarning, warning
+from twinledger.client.blocking.loop_thread import LoopThread
+from twinledger.client.warning import warn
+
+
+async def _warning_call() -> None:
+    warn(["mind the gap"])
+
+
+def test_a_warning_from_the_blocking_client_points_at_the_line_that_waits() -> None:
+    with LoopThread() as thread, pytest.warns(LedgerWarning, match="gap") as caught:
+        line, _ = sys._getframe().f_lineno, thread.run(_warning_call())
+    assert (caught[0].filename, caught[0].lineno) == (__file__, line)
+
+
+def test_endless_different_warnings_take_bounded_memory() -> None:
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("default")
+        warn(f"twin {number // 2}" for number in range(2000))
+        assert len(caught) == 1000
+        warn(f"series {number}" for number in range(5000))
+    assert len(warning._registry) < 1100
+    assert len(globals().get("__warningregistry__", ())) < 10
+
+
+@click.command()
+@click.argument("form")
+def _command(form: str) -> None:
+    if form != "text":
+        use_json()
+    for _ in range(2):
+        asyncio.run(_warning_call())
+    if form == "object":
+        print_json(warnings_json(["its own"]))
+
+
+@pytest.mark.parametrize("form", ["text", "list", "object"])
+def test_the_command_line_prints_each_warning_once(form: str) -> None:
+    group = LazyGroup(lazy_commands={})
+    group.hidden_commands["try"] = lambda: _command
+    done = CliRunner().invoke(group, ["try", form])
+    if form == "object":
+        assert json.loads(done.stdout) == {"warnings": ["mind the gap", "its own"]}
+    assert done.stderr == ("" if form == "object" else "Warning: mind the gap\n")
