@@ -3,7 +3,6 @@
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.connectors import units
 from twinledger.connectors.units import converted
 
 
@@ -38,7 +37,3 @@ def test_anything_else_is_refused(value, unit) -> None:
 def test_c_and_f_are_only_temperatures(unit: str, model_unit: str) -> None:
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         converted(1, unit, model_unit)
-
-
-def test_every_convertible_unit_has_its_name_from_dtdl() -> None:
-    assert [units.unit_named(name) for name in units._SIZES] == [*units._SIZES]

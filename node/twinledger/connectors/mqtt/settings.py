@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from pydantic import AfterValidator, Field, PlainValidator, ValidationInfo, model_validator
 
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
-from twinledger.connectors.units import unit_named
+from twinledger.dtdl.conversion import unit_named
 from twinledger.files.settings import Section, read_settings
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH

@@ -253,12 +253,25 @@ class UpdateBatch:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A sample of a series or an earlier value of a property, with the update that wrote it."""
+    """A sample of a series or an earlier value of a property, with the update that wrote it.
+
+    Attributes:
+        recorded_us: The time of the block that recorded it.
+        late: Whether that is more than a day after its own time.
+        out_of_order: Whether an earlier update had recorded a later time.
+        repeated: Whether its time already had a value.
+        unit: Its unit in the model that the twin had then; empty if there is none.
+    """
 
     time_us: int
     value: CanonicalValue
     version: int
     authors: tuple[str, ...]
+    recorded_us: int | None = None
+    late: bool = False
+    out_of_order: bool = False
+    repeated: bool = False
+    unit: str = ""
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
@@ -267,7 +280,15 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """The `count` numbers from `from_us` until before `to_us`. Other values do not count."""
+    """The `count` numbers from `from_us` until before `to_us`. Other values do not count.
+
+    Attributes:
+        first: The earliest number; None if the mirror lacks the blocks of these samples.
+        last: The latest, likewise.
+        increase: How much a counter rose since the number before the bucket; None unless asked for.
+        irregular: How many of its values are `out_of_order` or `repeated`; None if the chart has
+            too many values to examine.
+    """
 
     from_us: int
     to_us: int
@@ -276,11 +297,22 @@ class Bucket:
     max: float
     sum: float
     mean: float
+    first: float | None = None
+    last: float | None = None
+    increase: float | None = None
+    irregular: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """The numbers of a series or property in buckets of `every_us`; empty ones are left out."""
+    """The numbers of a series or property in buckets; empty ones are left out.
+
+    Attributes:
+        unit: The unit of all figures, to which values in other units were converted.
+        every_us: The usual length of a bucket. Months differ, and so do days when clocks change.
+        tz: The time zone whose clock and calendar the buckets follow.
+        boolean: Whether the values are booleans, of which true counts as 1 and false as 0.
+    """
 
     twin_id: str
     key: str
@@ -288,6 +320,9 @@ class Chart:
     every_us: int
     buckets: tuple[Bucket, ...]
     height: int
+    tz: str = "UTC"
+    boolean: bool = False
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -308,6 +343,10 @@ class RankedTwin:
 
     The statistics of whole hours are the ledger's totals. So `span` is None, and there are no
     authors, if the mirror lacks all blocks of these samples.
+
+    Attributes:
+        unit: The ranking's unit, to which its figures were converted; empty if its model has none.
+        increase: How much a counter rose; None unless the ranking is by that.
     """
 
     id: str
@@ -322,6 +361,8 @@ class RankedTwin:
     mean: float
     span: Span | None
     reporters: Reporters
+    retired: bool = False
+    increase: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -331,3 +372,5 @@ class Ranking:
     twins: tuple[RankedTwin, ...]
     total: int
     height: int
+    unit: str = ""
+    warnings: tuple[str, ...] = ()

@@ -1,0 +1,140 @@
+"""Converts numbers between DTDL's units.
+
+A unit that is not in the table converts only to itself. Those whose size is disputed, such as
+gallon, ton, horsepower and year, are left out on purpose.
+"""
+
+from fractions import Fraction
+from typing import Final, NamedTuple
+
+from twinledger.dtdl.units import units_by_type
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+
+# Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
+_TABLE: Final = """
+kelvin 1 K, degreeCelsius 1 °C degC C, degreeFahrenheit 5/9 °F degF F;
+pascal 1 Pa, hectopascal 100 hPa, kilopascal 1e3 kPa, bar 1e5, millibar 100 mbar,
+    poundPerSquareInch 6894.757293168 psi, millimetresOfMercury 133.322387415 mmHg;
+metre 1 m, millimetre 1e-3 mm, centimetre 1e-2 cm, kilometre 1e3 km, inch 0.0254 in, foot 0.3048 ft,
+    mile 1609.344, nauticalMile 1852;
+squareMetre 1 m2 m², squareMillimetre 1e-6, squareCentimetre 1e-4, squareKilometre 1e6, hectare 1e4,
+    squareInch 0.00064516, squareFoot 0.09290304;
+second 1 s, millisecond 1e-3 ms, minute 60 min, hour 3600 h, day 86400;
+gram 1 g, kilogram 1e3 kg, tonne 1e6 t, massPound 453.59237;
+gramPerHour 1, gramPerSecond 3600, kilogramPerHour 1e3, kilogramPerSecond 3.6e6,
+    massPoundPerHour 453.59237;
+gramPerCubicMetre 1;
+watt 1 W, kilowatt 1e3 kW, megawatt 1e6 MW, joulePerSecond 1, joulePerHour 1/3600;
+joule 1 J, kilojoule 1e3 kJ, wattHour 3600 Wh, kilowattHour 3.6e6 kWh, megawattHour 3.6e9 MWh;
+volt 1 V, millivolt 1e-3 mV, kilovolt 1e3 kV;
+ampere 1 A, milliampere 1e-3 mA;
+coulomb 1, ampereHour 3600 Ah;
+voltAmpere 1; voltAmpereHour 1; voltAmpereReactive 1; voltAmpereReactiveHour 1;
+ohm 1; farad 1; henry 1; becquerel 1; gray 1; sievert 1;
+hertz 1 Hz, kilohertz 1e3 kHz;
+litre 1 l L, millilitre 1e-3 ml, cubicMetre 1e3 m3 m³, cubicCentimetre 1e-3,
+    cubicInch 0.016387064, cubicFoot 28.316846592;
+litrePerSecond 1 l/s L/s, litrePerMinute 1/60 l/min L/min, litrePerHour 1/3600 l/h L/h,
+    cubicMetrePerHour 5/18 m3/h m³/h, cubicMetrePerMinute 50/3, cubicMetrePerSecond 1e3 m3/s m³/s,
+    cubicFootPerMinute 0.4719474432;
+metrePerSecond 1 m/s, metrePerHour 1/3600, kilometrePerHour 5/18 km/h, milePerHour 0.44704,
+    knot 463/900;
+metrePerSecondSquared 1, gForce 9.80665;
+degreeOfArc 1, minuteOfArc 1/60, secondOfArc 1/3600, turn 360, radian 57.29577951308232;
+revolutionPerMinute 1 rpm, revolutionPerSecond 60, degreePerSecond 1/6,
+    radianPerSecond 9.549296585513721;
+bit 1, byte 8; bitPerSecond 1, bytePerSecond 8;
+unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
+"""
+_PREFIXES: Final = {
+    "pico": "1e-12",
+    "nano": "1e-9",
+    "micro": "1e-6",
+    "milli": "1e-3",
+    "centi": "1e-2",
+    "deca": "10",
+    "kilo": "1e3",
+    "mega": "1e6",
+    "giga": "1e9",
+    "tera": "1e12",
+    "kibi": str(2**10),
+    "mebi": str(2**20),
+    "gibi": str(2**30),
+    "tebi": str(2**40),
+}
+_UNITS: Final = [
+    (kind, unit.split()) for kind, row in enumerate(_TABLE.split(";")) for unit in row.split(",")
+]
+_NAMES: Final = {
+    **{name: name for units in units_by_type(extended=True).values() for name in units},
+    **{symbol: name for _, (name, _, *symbols) in _UNITS for symbol in symbols},
+}
+_SIZES: Final = {
+    **{
+        prefix + name: (kind, Fraction(size) * Fraction(multiple))
+        for kind, (name, size, *_) in _UNITS
+        for prefix, multiple in _PREFIXES.items()
+        if prefix + name in _NAMES
+    },
+    **{name: (kind, Fraction(size)) for kind, (name, size, *_) in _UNITS},
+}
+_ZEROS: Final = {"degreeCelsius": Fraction("273.15"), "degreeFahrenheit": Fraction("459.67")}
+"""How many of its own degrees a scale begins above absolute zero."""
+
+
+class Conversion(NamedTuple):
+    """Turns x into ``x * factor + offset``. The factor is positive, so the order is kept.
+
+    It computes in decimal fractions, so that 68.9 °F is 20.5 °C and not 20.500000000000004.
+    A result beyond the doubles raises UNIT_MISMATCH.
+    """
+
+    factor: Fraction = Fraction(1)
+    offset: Fraction = Fraction(0)
+
+    def exact(self, number: float) -> Fraction:
+        """Returns a converted value without rounding."""
+        return Fraction(repr(number)) * self.factor + self.offset
+
+    def value(self, number: float) -> float:
+        """Returns a converted value, minimum, maximum or mean."""
+        return self.sum(number, 1)
+
+    def difference(self, number: float) -> float:
+        """Returns the converted difference of two values, in which the offset cancels out."""
+        return self.sum(number, 0)
+
+    def sum(self, total: float, count: int) -> float:
+        """Returns the sum of `count` converted values, each of which has the offset."""
+        if self == SAME:
+            return total
+        try:
+            return float(Fraction(repr(total)) * self.factor + count * self.offset)
+        except OverflowError:
+            raise LedgerError(Code.UNIT_MISMATCH, f"{total} is too large to convert") from None
+
+
+SAME: Final = Conversion()
+
+
+def unit_named(text: str) -> str:
+    """Returns DTDL's name for a unit or its symbol; ValueError if there is none."""
+    if text not in _NAMES:
+        raise ValueError(f"{excerpt(text)} is no unit of DTDL, like degreeCelsius, nor its symbol")
+    return _NAMES[text]
+
+
+def conversion(unit: str, wanted: str) -> Conversion | None:
+    """Returns the conversion from a unit, or its symbol, to another; None if there is none.
+
+    If either is empty, numbers stay as they are.
+    """
+    unit, wanted = _NAMES.get(unit, unit), _NAMES.get(wanted, wanted)
+    if not unit or not wanted or unit == wanted:
+        return SAME
+    source, target = _SIZES.get(unit), _SIZES.get(wanted)
+    if not source or not target or source[0] != target[0]:
+        return None
+    factor = source[1] / target[1]
+    return Conversion(factor, _ZEROS.get(unit, 0) * factor - _ZEROS.get(wanted, 0))
