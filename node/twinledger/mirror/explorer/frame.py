@@ -12,7 +12,7 @@ from fastapi import Request
 from nicegui import ui
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.explorer import elements, words
+from twinledger.mirror.explorer import elements, viewer_zone, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.following.progress import Progress
@@ -105,6 +105,7 @@ def search_box(content: str = "") -> None:
 
 async def build(page: Page, request: Request) -> None:
     """Builds a page for a request."""
+    viewer_zone.adopt(request)
     client, visit = ui.context.client, Visit(request)
     if client.content.parent_slot:  # Quasar's page would be a second <main>, around the navigation
         client.content.parent_slot.parent.tag = "div"
@@ -138,7 +139,7 @@ def _mirror_and_visitor(visit: Visit) -> None:
         with elements.line():
             elements.note(f"Mirror of {follower.identity.partition('/')[0]}")
             height = elements.note()
-            elements.note("Times are in UTC")
+            elements.note(f"Time zone: {viewer_zone.name()}")
         with elements.line():
             elements.note(f"Logged in as {login}, for" if login else "Looking as")
             elements.line(words.authors([visit.identity]), "note name")

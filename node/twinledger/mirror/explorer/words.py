@@ -1,4 +1,4 @@
-"""Numbers, values, names and times as a page shows them. All times are in UTC, and say so.
+"""Numbers, values, names and times as a page shows them. Times are in the viewer's zone.
 
 These words are rounded, for a glance. The exact ones, for proofs, are in `proofs/wording`.
 """
@@ -7,14 +7,14 @@ import math
 import re
 import time
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
-from twinledger.mirror.explorer import units
+from twinledger.mirror.explorer import units, viewer_zone
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
 
@@ -129,30 +129,32 @@ def age(time_us: int, present_us: int) -> str:
 
 def day(time_us: int) -> str:
     """Returns `2 Jun`, with the year unless it is this one."""
-    date, today = Timestamp(time_us).in_calendar(), datetime.now(UTC)
+    date, today = viewer_zone.local(time_us), datetime.now(viewer_zone.current())
     if date is None:
         return "beyond the calendar"
-    day_number, month, year = phrases.day(time_us).split()
-    return f"{day_number} {month[:3]}" + ("" if date.year == today.year else f" {year}")
+    return f"{date.day} {date:%b}" + ("" if date.year == today.year else f" {date.year}")
 
 
 def clock(time_us: int, *, seconds: bool = False) -> str:
     """Returns `21:00`, for where the day and the zone stand nearby."""
-    date = Timestamp(time_us).in_calendar()
+    date = viewer_zone.local(time_us)
     return "" if date is None else date.strftime("%H:%M:%S" if seconds else "%H:%M")
 
 
 def moment(time_us: int, *, seconds: bool = False) -> str:
-    """Returns `2 Jun 21:00 UTC`."""
-    time_of_day = clock(time_us, seconds=seconds)
-    return f"{day(time_us)} {time_of_day} UTC" if time_of_day else "a time beyond the calendar"
+    """Returns `2 Jun 21:00 CEST`."""
+    date = viewer_zone.local(time_us)
+    if date is None:
+        return "a time beyond the calendar"
+    return f"{day(time_us)} {clock(time_us, seconds=seconds)} {viewer_zone.abbreviation(date)}"
 
 
 def period(from_us: int, to_us: int) -> str:
     """Returns `2 Jun (UTC)` or `2 Jun to 8 Jun (UTC)` for whole days, and else both moments."""
-    if from_us % DAY_US or to_us % DAY_US:
-        return f"{moment(from_us)} to {moment(to_us)}"
-    return f"{' to '.join(dict.fromkeys((day(from_us), day(to_us - 1))))} (UTC)"
+    if any(each % MINUTE_US or clock(each) != "00:00" for each in (from_us, to_us)):
+        seconds = to_us - from_us < 10 * MINUTE_US
+        return f"{moment(from_us, seconds=seconds)} to {moment(to_us, seconds=seconds)}"
+    return f"{' to '.join(dict.fromkeys((day(from_us), day(to_us - 1))))} ({viewer_zone.name()})"
 
 
 def time_parameter(time_us: int) -> str:

@@ -4,7 +4,7 @@ from typing import Final, NamedTuple
 
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
-from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer import elements, frame, viewer_zone, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -75,7 +75,7 @@ async def show(visit: Visit) -> None:
         rates = _Rates(visit)
         with elements.card("Members", "who signed the newest block"):
             signers = Region("members", latest, lambda each: _members(visit, each), "")
-    with elements.card("What happened last", "times in UTC"):
+    with elements.card("What happened last", f"times in {viewer_zone.name()}"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
     for reload in (signers.reload, questions.reload, rates.reload, recent.reload):
         await reload()

@@ -6,7 +6,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt, shortened
-from twinledger.mirror.explorer import elements, frame, listings, words
+from twinledger.mirror.explorer import elements, frame, listings, viewer_zone, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import firings, sentences, twin_charts
@@ -235,7 +235,7 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
             )
     twin_id, cause = visit.parameter("twin"), visit.parameter("cause")
     heading = f"Firings{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
-    with elements.card(heading, "times in UTC"):
+    with elements.card(heading, f"times in {viewer_zone.name()}"):
         if not activity.explained:
             elements.empty(*_silence(version))
         for each in activity.explained:

@@ -8,7 +8,7 @@ from nicegui import background_tasks
 
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer import claims, elements, frame, verifying, viewer_zone, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
     firings,
@@ -105,7 +105,7 @@ class _TwinPage:
                 predictions = partial(visit.ask, twin_predictions.of_twin, self._id)
                 self.predictions = Region("predictions", predictions, twin_predictions.cards)
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
-                with elements.card("History", "times in UTC") as history_card:
+                with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
                 self._values = Region("its values", self._load_twin, self._draw_values)
                 # Apart from the values, or each reading would load the pictures again.
