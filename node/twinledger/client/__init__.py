@@ -9,13 +9,14 @@ Read in this order:
 
 * ``ledger``, the connected client, with ``twins``, ``models``, ``rules``, ``identities``,
   ``access`` and ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and
-  answers; ``rule_rights`` compares a rule with policies.
+  answers; ``rule_checking`` and ``rule_rights`` compare a rule with models and policies.
 * ``operations`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
   builds their values and requests, and ``samples`` their batches. ``typed_times`` reads times.
 * ``records/``: the results that calls return.
 * ``connection/``: nodes, retries and errors.
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.
 * ``content/``: private properties and files, which go to and come from their holders only.
+* ``rule_warnings/``: what a transaction would do to the rules in force.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
 * ``former_names``: what programs used before 1.0.0.
 

@@ -11,6 +11,7 @@ from twinledger.client.commands import CommandStatus as CommandStatus
 from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
+from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.ledger import Ledger as Ledger
 from twinledger.client.migrating import DoesNotFit as DoesNotFit
 from twinledger.client.migrating import Misfit as Misfit

@@ -30,6 +30,7 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.rules import RuleRegistry
 from twinledger.client.sending.pipeline import Pipeline, Source, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -68,6 +69,8 @@ class Ledger:
         self._session = session
         self._sender = sender = Sender(session)
         self._reads = reads
+        self._lookout: Lookout | None = Lookout(session, sender)
+        sender.rule_warnings = self._lookout
         self._past = Past(session, reads)
         self._opener = Opener(session, reads)
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
@@ -154,7 +157,7 @@ class Ledger:
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
             LedgerError: it was refused, and no node has accepted it.
         """
-        transaction = await self._sender.sign(operations, authors)
+        transaction = await self._sender.sign(operations, authors, timeout_seconds)
         return await self._send(transaction, certified, timeout_seconds)
 
     async def send(
@@ -169,6 +172,8 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does.
         """
+        if self._lookout:
+            await self._lookout.before_item(transaction, timeout_seconds)
         return await self._send(transaction, certified, timeout_seconds)
 
     async def _send(
@@ -176,11 +181,10 @@ class Ledger:
     ) -> TransactionReceipt:
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         prove_receipt = self._reads.prove_receipt if certified else None
-        return receipt_of(
-            await self._sender.submit(
-                transaction, wait, timeout_seconds, prove_receipt=prove_receipt
-            )
+        status = await self._sender.submit(
+            transaction, wait, timeout_seconds, prove_receipt=prove_receipt
         )
+        return self._sender.warn_after(receipt_of(status))
 
     async def post(
         self, transaction: SignedTransaction, *, timeout_seconds: Seconds | None = None
@@ -190,6 +194,8 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does, but `Rejected` only if a block has already rejected it.
         """
+        if self._lookout:
+            await self._lookout.before_item(transaction, timeout_seconds)
         return await self._sender.submit(transaction, Wait.NONE, timeout_seconds)
 
     async def simulate(
@@ -267,7 +273,12 @@ class Ledger:
                 single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        async for result in results_of(pipeline, items):
+        examine = self._lookout and partial(
+            self._lookout.before_item, timeout_seconds=timeout_seconds, pipelined=True
+        )
+        async for result in results_of(pipeline, items, examine):
+            if result.status and result.status.receipt:
+                self._sender.warn_after(result.status.receipt)
             yield result
 
     def pipeline(
@@ -434,6 +445,11 @@ class Ledger:
     def node(self, name: str) -> OperatedNode:
         """Returns one node, by id or client address, for its member's admins and operators."""
         return OperatedNode(self._session, name)
+
+
+def relay_only(ledger: Ledger) -> None:
+    """Stops the warnings about rules, for a client that sends the transactions of others."""
+    ledger._lookout = ledger._sender.rule_warnings = None  # noqa: SLF001 - its own module
 
 
 def session_of(ledger: Ledger) -> Session:

@@ -90,6 +90,9 @@ class Models:
         models = await self._parse(documents, timeout_seconds)
         if dry_run:
             plan = await self._plan(models, timeout_seconds)
+            await self._sender.warn_before(
+                [it for each in plan for it in each], (), timeout_seconds
+            )
             new = {each.register_model.model.id for transaction in plan for each in transaction}
             return _added(models, new, [])
         receipts: list[TransactionReceipt] = []

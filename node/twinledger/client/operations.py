@@ -452,6 +452,11 @@ def delete_rule(
     )
 
 
+put_access_rule = put_rule
+delete_access_rule = delete_rule
+"""Plainer names, since `add_rule` is about the rules that act by themselves."""
+
+
 @checked
 def put_sign_off(
     twin_id: str, sign_off: access_pb2.SignOff, *, expected_version: int | None = None

@@ -1,9 +1,9 @@
 """The rights that a rule needs on twins, and an estimate of those that its member lacks.
 
-It only warns whoever is about to accept a rule. Execution makes the real decision.
+It serves only to warn. Execution makes the real decision.
 """
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import reduce
@@ -110,15 +110,17 @@ async def _first_ids(summaries: AsyncGenerator[TwinSummary, None]) -> list[str]:
     return ids
 
 
-async def rights_on(
-    reads: Reads,
+async def missing_rights(
     twins: Sequence[Twin],
     version_name: str,
     definition: RuleDefinition,
+    policy_of: Callable[[str], Awaitable[TwinPolicy | None]],
     now_us: int,
-    timeout_seconds: float | None,
-) -> RuleRights:
-    """Compares the needs of a rule's version with the policies of some twins that it would bind."""
+) -> list[MissingRight]:
+    """Compares the needs of a rule's version with the policies of some twins that it would bind.
+
+    `policy_of` returns None for a related twin that is hidden from the caller.
+    """
     caller = acting_identity(version_name)
     needs = needs_of(definition)
     wanted = dict.fromkeys(
@@ -127,16 +129,26 @@ async def rights_on(
         for need in needs
         for target in _targets(twin, need.relationship)
     )
-    accesses: dict[str, Access] = {}
+    accesses: dict[str, Access | None] = {}
     missing = []
     for twin_id, path, permission in wanted:
-        with suppress_codes(Code.TWIN_NOT_FOUND):  # a related twin that is hidden from the caller
-            if twin_id not in accesses:
-                accesses[twin_id] = access_of(await reads.policy(twin_id, timeout_seconds), now_us)
-            allowed = accesses[twin_id].decide(caller, permission, path).allowed
-            if not allowed or any(accesses[twin_id].sign_offs(permission, path)):
+        if twin_id not in accesses:
+            policy = await policy_of(twin_id)
+            accesses[twin_id] = policy and access_of(policy, now_us)
+        if access := accesses[twin_id]:
+            allowed = access.decide(caller, permission, path).allowed
+            if not allowed or any(access.sign_offs(permission, path)):
                 missing.append(MissingRight(twin_id, path, permission, sign_off=allowed))
-    return RuleRights(tuple(each.id for each in twins), tuple(missing))
+    return missing
+
+
+async def visible_policy(
+    reads: Reads, twin_id: str, *, timeout_seconds: float | None = None
+) -> TwinPolicy | None:
+    """Returns a twin's policy; None if the twin is hidden from the caller."""
+    with suppress_codes(Code.TWIN_NOT_FOUND):
+        return await reads.policy(twin_id, timeout_seconds)
+    return None
 
 
 def _targets(twin: Twin, relationship: str) -> list[str]:

@@ -4,30 +4,30 @@ import asyncio
 import re
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from twinledger import rule_text
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
-from twinledger.client import operations
+from twinledger.client import operations, rule_checking
 from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
-from twinledger.client.rule_rights import RuleRights, rights_on, sampled_twins
+from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_twins, visible_policy
+from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.sender import Sender
+from twinledger.client.warning import warn
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.rule_text import Checked
-from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import read_definition, rule_name
 from twinledger.twins.rules.records import version_name
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
-from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 RuleSource: TypeAlias = str | Path
@@ -67,6 +67,7 @@ class RuleRegistry:
     """
 
     def __init__(self, session: Session, sender: Sender, reads: Reads, models: Models) -> None:
+        self._lookout = Lookout(session, sender)
         self._session = session
         self._sender = sender
         self._reads = reads
@@ -83,22 +84,7 @@ class RuleRegistry:
             LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
         """
         text = rule if isinstance(rule, str) else await asyncio.to_thread(read_rule_file, rule)
-        parsed = await asyncio.to_thread(rule_text.parse_rule, text)
-        twins = []
-        if parsed.twin_id:
-            twins = [await self._reads.twin(parsed.twin_id, timeout_seconds)]
-        elif not parsed.model.startswith(CHECKED_PREFIX):
-            twins = await sampled_twins(self._reads, parsed, "", timeout_seconds)
-        twin_model = twins[0].model if parsed.twin_id else ""
-        models: dict[str, Model] = {}
-        for model_id in sorted({twin_model, *rule_text.models_named(parsed)}):
-            if model_id.startswith(CHECKED_PREFIX):
-                records = await self._models.resolve(model_id, timeout_seconds=timeout_seconds)
-                models |= {key: each.model for key, each in records.items()}
-        series = {each.name for twin in twins for each in twin.series}
-        checked = await asyncio.to_thread(
-            rule_text.check_rule, text, models=models, twin_model=twin_model, series=series
-        )
+        checked = await rule_checking.check(self._reads, self._models, text, timeout_seconds)
         checked.require_valid()
         return checked
 
@@ -117,7 +103,8 @@ class RuleRegistry:
         member and by those in `offer_to`. If the newest version has the same text and offer and is
         not disabled, it adds nothing. With `accept` this client's member accepts the version in the
         same transaction. With `dry_run` a node only simulates the transaction. `timeout_seconds`
-        applies to each call.
+        applies to each call. The check's `pitfalls` are issued as `LedgerWarning`s, and with
+        `accept` so are the warnings of `accept`.
 
         Raises:
             LedgerError: as `check` and `Ledger.submit` do.
@@ -140,6 +127,10 @@ class RuleRegistry:
             await self._sender.simulate(changes, timeout_seconds)
         elif changes:
             receipt = await self._sender.commit_all(changes, timeout_seconds)
+        elif was_accepted:
+            warn(await self.pitfalls(version_name(name, version)))
+        else:
+            warn(f"{version_name(name, version)}: {each.message}" for each in checked.pitfalls)
         accepted, offered_to = accept or was_accepted, offer if tree.creates else None
         return AddedRule(version_name(name, version), checked, offered_to, added, accepted, receipt)
 
@@ -149,7 +140,8 @@ class RuleRegistry:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         It replaces any other version of that rule. The number is required, so that a version which
-        was added meanwhile is never accepted unseen.
+        was added meanwhile is never accepted unseen. Each of its `pitfalls`, such as a missing
+        right, is first issued as a `LedgerWarning`.
 
         Raises:
             Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED or TOO_MANY_ACCEPTED among
@@ -209,7 +201,20 @@ class RuleRegistry:
         """
         twins = await sampled_twins(self._reads, definition, self._member(), timeout_seconds)
         name, now_us = version_name(*self._split(version)), self._session.time.now_us
-        return await rights_on(self._reads, twins, name, definition, now_us, timeout_seconds)
+        policy_of = partial(visible_policy, self._reads, timeout_seconds=timeout_seconds)
+        missing = await missing_rights(twins, name, definition, policy_of, now_us)
+        return RuleRights(tuple(each.id for each in twins), tuple(missing))
+
+    async def pitfalls(self, name: str) -> Sequence[str]:
+        """Returns the warnings that `accept` gives for a version, also if it is accepted already.
+
+        They name what it leaves out, and what keeps it from working on the first ten twins of this
+        client's member. They are not proven.
+
+        Raises:
+            LedgerError: UNKNOWN_RULE.
+        """
+        return await self._lookout.of_acceptance(self._member(), await self.get(name))
 
     def full_name(self, name: str) -> str:
         """Returns a name without a version with its member in front, or raises INVALID_RULE."""

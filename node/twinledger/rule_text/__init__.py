@@ -5,7 +5,8 @@ direction needs no parser: it is `twins.rules.printing`.
 
 Read in this order: ``grammar.lark``, ``syntax`` (runs it), ``parser`` with ``expressions`` and
 ``literals`` (from lark's tree to messages), ``problems``; then ``checker`` (a rule against its
-models), ``inference`` (the types of expressions) and ``explaining`` (a rule in sentences).
+models), ``inference`` (the types of expressions), ``coverage`` (the models that it leaves out) and
+``explaining`` (a rule in sentences).
 """
 
 from twinledger.rule_text.checker import Checked, check_rule, models_named

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
+from twinledger.rule_text.coverage import left_out, omission
 from twinledger.rule_text.explaining import explanation
 from twinledger.rule_text.inference import Inference, Report, nodes_of
 from twinledger.rule_text.model_types import TwinModel
@@ -31,6 +32,7 @@ class Checked:
         warnings: What is legal but probably not meant.
         types: Each distinct expression but the literals, as text with its type; parts come first.
         explanation: What the rule does, in sentences.
+        pitfalls: Those of the warnings by which it will miss data, or fail on data that is valid.
     """
 
     definition: RuleDefinition
@@ -38,6 +40,7 @@ class Checked:
     warnings: tuple[Problem, ...]
     types: tuple[tuple[str, str], ...]
     explanation: tuple[str, ...]
+    pitfalls: tuple[Problem, ...] = ()
 
     def require_valid(self) -> None:
         """Raises InvalidRule if there are problems."""
@@ -57,6 +60,8 @@ def check_rule(
     models: Mapping[str, Model] = _NO_MODELS,
     twin_model: str = "",
     series: Collection[str] = (),
+    parents: Mapping[str, Iterable[str]] | None = None,
+    others: Iterable[RuleDefinition] = (),
 ) -> Checked:
     """Resolves, types and explains a rule. Without a model, only constants have known types.
 
@@ -65,6 +70,8 @@ def check_rule(
         models: By id, `twin_model` and those of `models_named`, with all that they need.
         twin_model: The model or label of the twin, if the rule is for one twin.
         series: The series that a bare name can mean, if the twins have a free label.
+        parents: What each registered model extends; by default only those of `models` are known.
+        others: Other rules, which may be copies of this one for subtypes of its model.
 
     Raises:
         InvalidRule: for an error of syntax or form, as `parse_rule` does.
@@ -78,12 +85,17 @@ def check_rule(
         if any(f"{path}/".startswith(f"{each}/") for each in known_series):
             read.read = f"telemetry/{path}"
     checker.check()
+    if parents is None:
+        parents = {model_id: each.extends for model_id, each in models.items()}
+    if omitted := left_out(definition, parents, others):
+        report.pitfall(definition, f"the rule {omission(definition, omitted)}")
     return Checked(
         definition,
         report.problems(),
         report.warnings(),
         tuple(checker.inference.types.items()),
         explanation(definition),
+        report.pitfalls(),
     )
 
 
@@ -120,6 +132,12 @@ class _Checker:
     def _require(self, condition: Expression) -> None:
         self.inference.condition(condition)
         nodes = list(nodes_of(condition))
+        if series := next((each for each in nodes if each.read.startswith("telemetry/")), None):
+            fault = f"a require sees only the latest sample of {print_path(series.read)}"
+            effect = (
+                "a backdated sample, or one that is not the newest of its batch, passes it"
+            )
+            self._report.pitfall(series, f"{fault}: {effect}")
         tested = {node.arguments[0].read for node in nodes if node.call == "has"}
         for node in nodes:
             if node.read and not any(f"{each}/".startswith(f"{node.read}/") for each in tested):
@@ -168,6 +186,13 @@ class _Checker:
         if self.model is not None:
             with self._report.refusals(action):
                 self.model.require_relationship(relationship)
+                if self.model.compiled.relationship_rule(relationship).max_multiplicity != 1:
+                    self._report.pitfall(
+                        action,
+                        f"the model allows several {print_path(relationship)}, and on a twin that"
+                        " has several the rule fails with NO_RELATED_TWIN; act along a"
+                        " relationship whose maxMultiplicity is 1",
+                    )
         return None
 
     def _send(self, action: RuleAction) -> None:

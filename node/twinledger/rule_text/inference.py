@@ -37,6 +37,19 @@ _ALL_STEPS_MAX: Final = 10 * MAX_STEPS
 _TEXT_LENGTH_MAX: Final = 200
 _NUMBERS: Final = frozenset({"int", "double"})
 _SIGNS: Final = {"neg": "-", "[]": "an index"}
+_ORDERING: Final = frozenset({"<", "<=", ">", ">=", "min", "max"})
+_TEXT_FUNCTIONS: Final = frozenset(
+    {"size", "contains", "startsWith", "endsWith", "lowerAscii", "upperAscii"}
+)
+_ON_INSTANTS: Final = _ORDERING | {"==", "!=", "in", "+", "-", "int"}
+_TWO_FORMS: Final = "is a dateTime, which is stored as a time or as a text; to handle both, write "
+_AS_TEXT: Final = "string(timestamp({}))"
+_TIME_ADVICE: Final = {
+    "date": 'is a text like 2026-11-22; for a time write timestamp({} + "T00:00:00Z")',
+    "duration": "is a text like PT90M, which rules cannot read as a duration; compare it with =="
+    " only, or keep a number of seconds in the model",
+}
+"""By schema, for a text that is used as a time."""
 
 _Variables = Mapping[str, Type]
 
@@ -49,6 +62,7 @@ class Report:
         self._positions = positions
         self.errors: list[tuple[int, str]] = []
         self._warnings: list[tuple[int, str]] = []
+        self._pitfalls: list[tuple[int, str]] = []
 
     def error(self, part: object, message: str) -> None:
         """Adds an error."""
@@ -57,6 +71,11 @@ class Report:
     def warn(self, part: object, message: str) -> None:
         """Adds a warning."""
         self._warnings.append((self._positions.of(part), message))
+
+    def pitfall(self, part: object, message: str) -> None:
+        """Adds a warning that the rule will miss data, or fail on data that is valid."""
+        self.warn(part, message)
+        self._pitfalls.append(self._warnings[-1])
 
     @contextmanager
     def refusals(self, part: object) -> Iterator[None]:
@@ -73,6 +92,10 @@ class Report:
     def warnings(self) -> tuple[Problem, ...]:
         """Returns the first warnings in the text."""
         return self._first(self._warnings)
+
+    def pitfalls(self) -> tuple[Problem, ...]:
+        """Returns the first pitfalls in the text."""
+        return self._first(self._pitfalls)
 
     def _first(self, entries: Sequence[tuple[int, str]]) -> tuple[Problem, ...]:
         return tuple(problem_at(self._text, *each) for each in sorted(entries)[:PROBLEMS_MAX])
@@ -103,6 +126,8 @@ class Inference:
         result = self._type(message, {})
         if "duration" in str(result).split():
             self._report.error(message, "a duration cannot be stored; write int(...) for seconds")
+        elif schema is not None and (result.schema_name, schema.text) == ("dateTime", "string"):
+            self._advise(message, _TWO_FORMS + _AS_TEXT)
         elif schema is not None and result.constant is not None:
             with self._report.refusals(message):
                 schema.conform(result.constant[0])
@@ -136,6 +161,7 @@ class Inference:
             if name in ("exists", "all") and len(arguments) == 1:
                 variables = {**variables, argument.variable: _element(arguments[0])}
             arguments.append(self._type(argument, variables))
+        self._check_times(message, arguments)
         if name == ".":
             result = part_type(arguments[0], message.arguments[1].literal.string_value)
         else:
@@ -149,6 +175,25 @@ class Inference:
         is_fixed = not any(node.read or node.call == "now" for node in nodes_of(message))
         # A field alone may fail where has() around it does not.
         return self._evaluated(message, result) if is_fixed and name != "." else result
+
+    def _check_times(self, message: Expression, arguments: Sequence[Type]) -> None:
+        """Warns of a dateTime that works in one of its stored forms only, and of texts as times."""
+        name = message.call
+        for part, given in zip(message.arguments, arguments, strict=True):
+            schema = given.schema_name
+            if schema == "dateTime" and name in _ON_INSTANTS | _TEXT_FUNCTIONS:
+                words = _TWO_FORMS + ("timestamp({})" if name in _ON_INSTANTS else _AS_TEXT)
+            elif schema in _TIME_ADVICE and (
+                name in ("timestamp", "duration") or (schema == "duration" and name in _ORDERING)
+            ):
+                words = _TIME_ADVICE[schema]
+            else:
+                continue
+            self._advise(part, words)
+
+    def _advise(self, part: Expression, words: str) -> None:
+        text = shortened(print_expression(part), _TEXT_LENGTH_MAX)
+        self._report.pitfall(part, f"{text} {words.format(text)}")
 
     def _result(self, message: Expression, arguments: Sequence[Type]) -> Type:
         name = message.call
@@ -224,6 +269,8 @@ def _element(collection: Type) -> Type:
 
 def _common(types: Sequence[Type]) -> Type | None:
     """Returns the type that all have, or None."""
+    if instant := next((each for each in types if each.schema_name == "dateTime"), None):
+        return instant  # its kind is any, and whatever uses the result must convert it
     if len({str(each) for each in types}) != 1 or types[0].kind == "any":
         return None
     return Type(types[0].kind, types[0].item)
@@ -261,6 +308,9 @@ def _mismatch(function: Function, arguments: Sequence[Type]) -> str:
         return (
             f"{function.name} cannot compare a bool with that; write a range like 20 < x && x < 40"
         )
+    texts = [each.schema_name for each in arguments if each.schema_name in _TIME_ADVICE]
+    if texts and {"timestamp", "duration"} & {*kinds}:
+        return f"a {texts[0]} of a model {_TIME_ADVICE[texts[0]].format('...')}"
     near = [each for each in function.signatures if each.parameters[:1] == (kinds[0],)]
     taken = ", ".join(f"({', '.join(each.parameters)})" for each in near or function.signatures)
     name = _SIGNS.get(function.name, function.name)

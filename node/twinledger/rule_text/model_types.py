@@ -46,6 +46,11 @@ class Type:
     schema: ValueType | None = None
     constant: tuple[CanonicalValue] | None = None
 
+    @property
+    def schema_name(self) -> str:
+        """The text of its schema, such as ``dateTime``; empty if it has none."""
+        return "" if self.schema is None else self.schema.text
+
     def __str__(self) -> str:
         return self.kind if self.item is None else f"{self.kind} of {self.item}"
 

@@ -24,6 +24,7 @@ from twinledger.client import (
     SyncLedger,
     connect_sync,
 )
+from twinledger.client.warning import LedgerWarning
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.services import consortium_service
 
@@ -165,8 +166,13 @@ def test_a_right_is_missing_where_it_is_revoked_or_needs_a_sign_off(world: World
 def test_a_batcher_loses_only_the_sample_that_a_rule_rejects(world: World):
     world.ledger.twins.create("tank-1")
     text = 'rule full for twin "tank-1" require telemetry.level < 10'
-    world.ledger.rules.add(text, accept=True)
-    with pytest.raises(RecordingError) as raised, world.ledger.twins.batcher() as batcher:
+    with pytest.warns(LedgerWarning, match="only the latest sample"):
+        world.ledger.rules.add(text, accept=True)
+    with (
+        pytest.warns(LedgerWarning, match="recorded unchecked"),
+        pytest.raises(RecordingError) as raised,
+        world.ledger.twins.batcher() as batcher,
+    ):
         batcher.record("tank-1", {"level": [(0, 1.0), (1, 2.0), (2, 11.0)]})
     (lost,) = raised.value.unrecorded
     assert (lost.error.code, lost.samples.values) == (Code.RULE_VIOLATED, [11.0])

@@ -7,7 +7,10 @@ import pytest
 
 from tests.unit.rule_text.test_round_trip import rule
 from tests.unit.twins.models import build
+from twinledger.ledger.canonical import Timestamp
 from twinledger.rule_text import Checked, InvalidRule, check_rule, models_named, parse_rule
+from twinledger.twins.rules.evaluating import Meter, evaluate
+from twinledger.twins.rules.expressions import read_expression
 from twinledger.twins.rules.functions import FUNCTIONS
 from twinledger.twins.rules.printing import print_expression, print_rule
 
@@ -26,6 +29,10 @@ MODELS = {
         build.command("stop", "integer"),
         build.command("reset"),
         build.relationship("feeds"),
+        build.relationship("parts"),
+        build.prop("valid", "dateTime"),
+        build.prop("day", "date"),
+        build.prop("span", "duration"),
     ),
     MOTOR: build.model(MOTOR, build.telemetry("speed", "long"), build.prop("serial", "string")),
     ORDER: build.model(
@@ -36,6 +43,7 @@ MODELS = {
     ),
 }
 MODELS[MACHINE].contents[0].telemetry.unit = "degreeCelsius"
+MODELS[MACHINE].contents[10].relationship.max_multiplicity = 1
 WHEN = "when starts > 1 at most once in 1h then "
 
 
@@ -125,6 +133,8 @@ ERRORS = {
     "require starts > 1 ^% 0": "divides by zero",
     "require starts < 9223372036854775807 ^+ 1": "more than 64 bits",
     "require now - ^duration('1 week') > now": "no duration",
+    "require day ^> now": 'write timestamp(... + "T00:00:00Z")',
+    "require span ^> duration('1h')": "keep a number of seconds",
     "derive starts = ^starts + 1": "from itself",
     "derive limits = {'low': ^limits.high}": "from itself",
     "derive starts = ^temperature": "is int, not double; write round(...)",
@@ -151,6 +161,19 @@ WARNINGS = {
     "require ^starts > 0 && starts < 9": "!has(reported.starts) ||",
     WHEN + "^create 'dtmi:acme:Other;1' related by a": "is not known",
 }
+PITFALLS = {
+    "require !has(valid) || ^valid > now": "write timestamp(reported.valid)",
+    "require !has(valid) || ^valid == '2091-01-01T00:00:00Z'": "write timestamp(reported.valid)",
+    "derive starts = int(now - (^has(valid) ? valid : now))": "is a dateTime",
+    "derive starts = size(^valid)": "write string(timestamp(reported.valid))",
+    "derive motor.serial = ^valid": "write string(timestamp(reported.valid))",
+    "derive valid = timestamp(^day)": 'write timestamp(reported.day + "T00:00:00Z")',
+    "derive starts = int(duration(^span))": "cannot read as a duration",
+    "require !has(span) || ^span < 'PT9H'": "cannot read as a duration",
+    "require !has(^temperature) || temperature > 20": "a backdated sample",
+    WHEN + "^set x = 1 on parts": "fails with NO_RELATED_TWIN",
+    WHEN + "^send reset on parts within 1s": "allows several parts",
+}
 
 
 def test_each_error_is_reported_once_where_it_stands():
@@ -172,6 +195,45 @@ def test_each_warning_is_reported_once_and_refuses_nothing():
         assert words in checked.warnings[0].message
 
 
+def test_each_pitfall_is_also_a_warning_and_refuses_nothing():
+    for marked, words in PITFALLS.items():
+        checked = check(marked.replace("^", ""))
+        checked.require_valid()
+        assert [each.column for each in checked.pitfalls] == [marked.index("^") + 1], marked
+        assert words in checked.pitfalls[0].message
+        assert checked.warnings == checked.pitfalls
+
+
+@pytest.mark.parametrize(
+    ("advised", "later", "earlier"),
+    [
+        ("timestamp(valid)", "2091-01-01T00:00:00+02:00", "2001-01-01T00:00:00Z"),
+        ("timestamp(valid)", Timestamp(4 * 10**15), Timestamp(10**15)),
+        ('timestamp(day + "T00:00:00Z")', "2091-01-01", "2001-01-01"),
+    ],
+)
+def test_the_advice_for_times_works_for_each_stored_form(advised, later, earlier):
+    checked = check(f"require {advised} > now")
+    assert (checked.problems, checked.pitfalls) == ((), ())
+    condition = read_expression(checked.definition.require)
+    for value, expected in ((later, True), (earlier, False)):
+        assert evaluate(condition, lambda _, v=value: v, 2 * 10**15, Meter(1000)) is expected
+
+
+def test_a_rule_names_the_subtypes_and_later_versions_that_have_no_copy_of_it():
+    text = f'rule a for model "{MACHINE}" require true'
+    lathe, newer = "dtmi:acme:Lathe;1", "dtmi:acme:Machine;2"
+    parents = {MACHINE: [], MOTOR: [], lathe: [MACHINE], newer: []}
+    (pitfall,) = check_rule(text, models=MODELS, parents=parents).pitfalls
+    assert f"later versions: {lathe}, {newer};" in pitfall.message
+    others = [
+        parse_rule(f'rule b for model "{lathe}" require true'),
+        parse_rule(f'rule c for model "{newer}" require false'),
+    ]
+    (pitfall,) = check_rule(text, models=MODELS, parents=parents, others=others).pitfalls
+    assert f"later versions: {newer};" in pitfall.message
+
+
 def test_what_is_right_gets_neither_an_error_nor_a_warning():
     for body in (
         "require !has(starts) || starts > 0.5",
@@ -179,6 +241,8 @@ def test_what_is_right_gets_neither_an_error_nor_a_warning():
         "derive setpoint = starts * 2",
         "derive starts = zones.hall ? size(faults[0]) : max(1, motor.speed, 3)",
         "derive faults = []",
+        "require !has(day) || day < '2027-01-01'",
+        "require !has(span) || span == 'PT1H'",
         WHEN + "send reset within 1s set anything = 1 on feeds create 'Label' related by a",
     ):
         checked = check(body)

@@ -1,5 +1,6 @@
 """`twinledger rule add|accept|disable`: the commands with which admins change rules."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -16,25 +17,23 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.client import (
     AddedRule,
     InvalidRule,
     Ledger,
-    MissingRight,
     Operation,
     RuleRecord,
     TransactionReceipt,
     operations,
 )
+from twinledger.client.warning import warn
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.records import require_offered
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _UNCHANGED: Final = "Nothing was changed."
-_GRANTS_MAX: Final = 8
-"""How many missing rights are spelled out."""
 
 
 @exampled_command(
@@ -66,20 +65,24 @@ def add(
         outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
         definition = outcome.checked.definition
         if outcome.accepted:
-            return outcome, "", await _rights_warnings(ledger, outcome.id, definition)
+            return outcome, "", await _idle_warnings(ledger, outcome.id, definition)
         return outcome, await _who_accepts(ledger, outcome, _member(connection)), []
 
     try:
         outcome, advice, warnings = connection.run_up_to_date(work)
     except InvalidRule as invalid:
         exit_with_problems(invalid.problems, file)
+    checked = outcome.checked  # the SDK has warned of its pitfalls
+    lesser = replace(
+        checked, warnings=tuple(e for e in checked.warnings if e not in checked.pitfalls)
+    )
     if wants_json():
-        content = checked_json(outcome.checked)
-        content["warnings"] += warnings
+        content = checked_json(lesser)
+        content |= warnings_json([*content["warnings"], *warnings])
         facts = {"id": outcome.id, "added": outcome.added, "accepted": outcome.accepted}
         print_json(facts | {"offered_to": outcome.offered_to, "receipt": outcome.receipt} | content)
         return
-    print_rule_warnings(outcome.checked, file)
+    print_rule_warnings(lesser, file)
     if not outcome.added:
         click.echo(f"{outcome.id} is on the ledger already, with the same content.")
     else:
@@ -143,16 +146,18 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
         if record.disabled:
             raise LedgerError(Code.RULE_WITHDRAWN, record.id)
         require_offered(record.id, record.offered_to, _member(connection))
-        warnings = await _misfit_warnings(ledger, record)
-        warnings += await _rights_warnings(ledger, record.id, record.definition)
+        warnings = await _check_warnings(ledger, record)
+        warnings += await _idle_warnings(ledger, record.id, record.definition)
         if _member(connection) in record.accepted_by:
+            warn(await ledger.rules.pitfalls(record.id))
             return record, None, warnings
         operation = operations.accept_rule(record.name, record.version)
         return record, await _submit(ledger, operation, dry_run), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
     if wants_json():
-        print_json({"id": record.id, "text": record.text, "receipt": receipt, "warnings": warnings})
+        facts = {"id": record.id, "text": record.text, "receipt": receipt, "warnings": []}
+        print_json(facts | warnings_json(warnings))
         return
     print_text_and_needs(record)
     click.echo()
@@ -171,49 +176,26 @@ def _print_binding(
     click.echo(f"{member} {verbs[0]} {version}, which {verbs[1]} {twins}.")
 
 
-async def _misfit_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
-    """Returns the findings of a check. The ledger checks no types, and the author may not have."""
+async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
+    """Returns the findings of a check, apart from the problems and pitfalls that the SDK gives."""
     try:
-        findings = (await ledger.rules.check(record.text)).warnings
-    except InvalidRule as invalid:
-        findings = invalid.problems
+        checked = await ledger.rules.check(record.text)
+    except InvalidRule:
+        return []
     except LedgerError as error:
         if error.code not in (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):
             raise
         return [error.summary]
-    return [f"line {each.line} of the rule: {each.message}" for each in findings]
+    lesser = [each for each in checked.warnings if each not in checked.pitfalls]
+    return [f"line {each.line} of the rule: {each.message}" for each in lesser]
 
 
-async def _rights_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[str]:
-    """Returns a warning for each right that the rule lacks, or one if it would bind no twin."""
-    rights = await ledger.rules.rights(version, definition)
-    if not rights.twins:
-        return [f"Your company owns no active {_wanted_twin(definition)}, so it does nothing yet."]
-    warnings = [_missing_text(version, each) for each in rights.missing[:_GRANTS_MAX]]
-    if len(rights.missing) > _GRANTS_MAX:
-        warnings.append("It lacks more rights. After granting these, accept it again to see them.")
-    elif rights.missing and definition.model:
-        warnings.append("Each twin has a policy of its own, so each needs its own grants.")
-    return warnings
-
-
-def _wanted_twin(definition: RuleDefinition) -> str:
-    return scope_text(definition) if definition.twin_id else f"twin of the {scope_text(definition)}"
-
-
-def _missing_text(version: str, right: MissingRight) -> str:
-    permission = str(right.permission.name).lower()
-    lacks = f"{version} lacks the permission {permission} at {right.path} of {right.twin_id}"
-    if right.sign_off:
-        return f"{lacks}: that needs a sign-off, for which a rule never counts."
-    grant = next_command(
-        Step.GRANT_ACCESS,
-        twin=right.twin_id,
-        subject=f"member:{version.partition('/')[0]}:operator",
-        permission=permission,
-        path=right.path,
-    )
-    return f"{lacks}. To grant it to that member's operators and rules: {grant}"
+async def _idle_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[str]:
+    """Returns a warning if the rule would bind no twin."""
+    if (await ledger.rules.rights(version, definition)).twins:
+        return []
+    twin = scope_text(definition) if definition.twin_id else f"twin of the {scope_text(definition)}"
+    return [f"Your company owns no active {twin}, so it does nothing yet."]
 
 
 @exampled_command(

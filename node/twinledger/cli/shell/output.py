@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.shell.advice import completed
 from twinledger.client.warning import redirected
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
@@ -90,7 +91,7 @@ class _SdkWarnings:
         if len(self._seen) >= _WARNINGS_MAX:
             self._seen.clear()
         self._seen.add(text)
-        self.waiting.append(printable(text))
+        self.waiting.append(completed(printable(text)))
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
             print_warnings(self.take())
 

@@ -243,7 +243,8 @@ twinledger access transfer pump-7 maintenance \\
 def transfer(twin_id: str, new_owner: str, expected_version: int | None) -> Operation:
     """Transfers a twin to another member. An admin or operator of that member must sign too.
 
-    Its rules and sign-offs stay as they are.
+    Its access rules and sign-offs stay as they are. It is bound by the rules that the new owner has
+    accepted; a warning names each that ends or starts. Begin with --dry-run.
     """
     return operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
 

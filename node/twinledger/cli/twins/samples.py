@@ -49,8 +49,6 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.rules.definitions import overlap, read_definition
-from twinledger.twins.state_keys import series_leaf_key
 
 _RESUME: Final = "The same command, without --force, records what is missing."
 _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
@@ -111,8 +109,6 @@ def record(
         if content is not None:
             fitted = content if force else await _fitted_file(ledger, typed, content)
             warnings[:] = code_warnings(fitted.numerals)
-            if not one_by_one and len(content.lines) > 1:
-                warnings.extend(await _batch_warnings(ledger, twin_id, series))
             return await _import(
                 ledger,
                 twin_id,
@@ -177,28 +173,6 @@ def _print_result(
         click.echo("Times without a zone were read as UTC.")
     _print_firings(receipts)
     print_warnings(warnings)
-
-
-async def _batch_warnings(ledger: Ledger, twin_id: str, series: str) -> list[str]:
-    """Returns a warning for each rule that would not see most samples of a batch."""
-    path = series_leaf_key(series)
-    try:
-        rules = [
-            each
-            async for each in ledger.rules.list()
-            if each.accepted_by and each.kind != "derive"
-            if any(overlap(path, read) for read in read_definition(each.definition).paths)
-        ]
-        twin = await ledger.twins.get(twin_id) if rules else None
-    except LedgerError:
-        return []  # a warning must not stop an identity that may only write
-    return [
-        f"The rule {each.id} sees only the latest sample of each transaction. To let it see every"
-        " sample of a file, record that with --one-by-one."
-        for each in rules
-        if twin and twin.owner in each.accepted_by
-        if each.definition.twin_id == twin.id or each.definition.model == twin.model != ""
-    ]
 
 
 def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:

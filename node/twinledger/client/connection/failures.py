@@ -26,6 +26,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
@@ -152,6 +153,36 @@ class Rejected(NoEffect):
     def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
         super().__init__(code, detail)
         self.receipt = receipt
+
+
+class RuleLacksRight(Rejected):
+    """RULE_VIOLATED, because a `require` may not read what it checks. The values may be valid.
+
+    Attributes:
+        rule: The rule's version, such as `maker/plausible@1`.
+        twin_id: The twin.
+        path: The first path that the rule's member may not read.
+    """
+
+    def __init__(
+        self, detail: str, receipt: TransactionReceipt, rule: str, twin_id: str, path: str
+    ) -> None:
+        super().__init__(Code.RULE_VIOLATED, detail, receipt)
+        self.rule = rule
+        self.twin_id = twin_id
+        self.path = path
+
+    @property
+    def next_step(self) -> str:
+        """The advice, with the grant that is missing."""
+        subject = f"member:{self.rule.partition('/')[0]}:operator"
+        grant = Step.GRANT_ACCESS.inline(
+            twin=self.twin_id, subject=subject, permission="read", path=self.path
+        )
+        return (
+            "Your values may be valid: the rule rejects what it may not read. An admin of the"
+            f" twin's owner can disable the rule, or grant that right: {grant}."
+        )
 
 
 class KeptOut(Rejected):

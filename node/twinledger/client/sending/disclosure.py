@@ -15,8 +15,6 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final, TypeAlias
 
-from google.protobuf.message import DecodeError
-
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
 from twinledger.client.connection.failures import (
     KeptOut,
@@ -27,7 +25,7 @@ from twinledger.client.connection.failures import (
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.transactions import SignedTransaction, read_body
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
@@ -40,7 +38,7 @@ from twinledger.twins.exposure import (
     path_of,
 )
 from twinledger.v1 import ledger_service_pb2 as pb
-from twinledger.v1 import operation_pb2, transaction_pb2, value_pb2
+from twinledger.v1 import operation_pb2, value_pb2
 
 TwinPath: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""
@@ -101,11 +99,7 @@ class PlainValues:
     @classmethod
     def of(cls, transaction: SignedTransaction) -> "PlainValues":
         """Returns those of a signed transaction; none if its bytes are no transaction."""
-        try:
-            body = transaction_pb2.SignedTransaction.FromString(transaction.raw).body
-            return cls(transaction_pb2.TransactionBody.FromString(body).operations[:])
-        except DecodeError:
-            return cls(())
+        return cls(read_body(transaction).operations[:])
 
 
 class Disclosure:

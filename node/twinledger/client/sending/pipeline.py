@@ -10,7 +10,15 @@ and so do those behind it.
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Sequence,
+)
 from functools import partial
 from typing import Annotated, Final, Self, TypeAlias
 
@@ -373,11 +381,16 @@ class Pipeline:
 
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.
 
+Examine: TypeAlias = Callable[[TransactionInput], Awaitable[None]]
 Items = Iterable[TransactionInput] | AsyncIterable[TransactionInput]
 
 
-async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult, None]:
+async def results_of(
+    pipeline: Pipeline, items: Items, examine: Examine | None = None
+) -> AsyncGenerator[TransactionResult, None]:
     """Feeds `items` into the pipeline, and yields each result when known, in any order.
+
+    `examine` is awaited for each item before it is signed or sent.
 
     An error of the source or of a key is raised after the results of all that was sent.
 
@@ -385,7 +398,7 @@ async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[Transac
         LedgerError: nothing can be sent at all.
     """
     async with pipeline:
-        feeder = _Feeder(pipeline, items)
+        feeder = _Feeder(pipeline, items, examine)
         try:
             while results := await pipeline.take():
                 for result in results:
@@ -401,7 +414,8 @@ async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[Transac
 class _Feeder:
     """Reads items until they fill a group or the source makes it wait, and then adds them."""
 
-    def __init__(self, pipeline: Pipeline, items: Items) -> None:
+    def __init__(self, pipeline: Pipeline, items: Items, examine: Examine | None) -> None:
+        self._examine = examine
         self._pipeline = pipeline
         self._waiting: list[Draft | SignedTransaction] = []
         self._room = 0
@@ -419,6 +433,8 @@ class _Feeder:
                 await self._take(item)
 
     async def _take(self, item: TransactionInput) -> None:
+        if self._examine:
+            await self._examine(item)
         if not self._waiting:
             await self._pipeline.wait_room()
             self._room = min(self._pipeline.room, TRANSACTIONS_MAX)

@@ -173,6 +173,7 @@ class Recorder:
         while self._queue:
             receipts.append(await self._commit(self._queue[0]))
             self._queue.popleft()
+            self._sender.warn_after(receipts[-1])
         return receipts
 
     async def send_around_rejections(self) -> None:
@@ -202,7 +203,9 @@ class Recorder:
     async def _commit(self, batches: list[_Batch]) -> TransactionReceipt:
         operations = operations_of(batches)
         while True:
-            self._in_flight = transaction = await self._sender.sign(operations)
+            self._in_flight = transaction = await self._sender.sign(
+                operations, (), self._timeout_seconds
+            )
             try:
                 status = await self._sender.submit(
                     transaction, timeout_seconds=self._timeout_seconds

@@ -1,14 +1,15 @@
 """Signs transactions, and sends each until a node reports its outcome."""
 
 import asyncio
+import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from twinledger.client.connection.attempts import Begun, Deadline
-from twinledger.client.connection.failures import Expired, NotAccepted, Rejected
+from twinledger.client.connection.failures import Expired, NotAccepted, Rejected, RuleLacksRight
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
@@ -28,10 +29,26 @@ from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
+from twinledger.twins.rules.deciding import UNREADABLE
 from twinledger.v1 import ledger_service_pb2
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
+_LACKING_RIGHT: Final = re.compile(
+    rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {UNREADABLE} (\w[\w./-]*)", re.ASCII
+)
+
+
+class RuleWarnings(Protocol):
+    """The part of `rule_warnings.lookout` that a sender calls; it reads, so it stands above."""
+
+    async def before(
+        self, operations: Sequence[Operation], member: str, timeout_seconds: float | None, /
+    ) -> None:
+        """Warns about a member's transaction that is about to be signed or simulated."""
+
+    def after(self, receipt: TransactionReceipt, /, *, simulated: bool = False) -> None:
+        """Warns of the rules that failed after a transaction."""
 
 
 class Sender:
@@ -41,6 +58,7 @@ class Sender:
         disclosure: Decides which node may get a transaction; asked before every delivery.
         co_signers: Identities that sign every transaction after its authors.
         around_submit: Entered for each single submission, so that a program can account for them.
+        rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
     """
 
     def __init__(self, session: Session) -> None:
@@ -50,6 +68,7 @@ class Sender:
         self.co_signers: Sequence[Identity] = ()
         self.around_submit: Callable[[SignedTransaction], AbstractContextManager[object]]
         self.around_submit = nullcontext
+        self.rule_warnings: RuleWarnings | None = None
 
     def draft(
         self,
@@ -72,7 +91,10 @@ class Sender:
         return self.draft([item] if isinstance(item, Operation) else item)
 
     async def sign(
-        self, operations: Sequence[Operation], authors: Sequence[Identity] = ()
+        self,
+        operations: Sequence[Operation],
+        authors: Sequence[Identity] = (),
+        timeout_seconds: float | None = None,
     ) -> SignedTransaction:
         """Builds a transaction as `draft` does, and signs it with those of concurrent calls.
 
@@ -81,9 +103,27 @@ class Sender:
         streams = self._session.streams
         streams.calls += 1
         try:
+            await self.warn_before(operations, authors, timeout_seconds)
             return await self._signing.signed(self.draft(operations, authors))
         finally:
             streams.calls -= 1
+
+    async def warn_before(
+        self,
+        operations: Sequence[Operation],
+        authors: Sequence[Identity],
+        timeout_seconds: float | None,
+    ) -> None:
+        """Warns of the rules that a transaction would end, pass by or keep from working."""
+        author = authors[0] if authors else self._session.identity
+        if self.rule_warnings and author:
+            await self.rule_warnings.before(operations, author.member, timeout_seconds)
+
+    def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
+        """Warns of the rules that failed after a transaction, and returns its receipt."""
+        if self.rule_warnings:
+            self.rule_warnings.after(receipt)
+        return receipt
 
     def signer(self, author: Identity | None = None) -> Signer:
         """Returns `author` as a signer, or else this client's identity.
@@ -247,8 +287,7 @@ class Sender:
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
     ) -> TransactionReceipt:
         """Signs and submits a single operation, and returns its receipt. Raises like `submit`."""
-        transaction = await self.sign([operation], authors)
-        return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
+        return await self.commit_all([operation], timeout_seconds, authors)
 
     async def commit_all(
         self,
@@ -257,8 +296,9 @@ class Sender:
         authors: Sequence[Identity] = (),
     ) -> TransactionReceipt:
         """Does the same for operations that succeed or fail together."""
-        transaction = await self.sign(operations, authors)
-        return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
+        transaction = await self.sign(operations, authors, timeout_seconds)
+        status = await self.submit(transaction, timeout_seconds=timeout_seconds)
+        return self.warn_after(receipt_of(status))
 
     async def simulate(
         self,
@@ -277,6 +317,7 @@ class Sender:
             co_authors=[*co_authors, *(each.name for each in self.co_signers)],
         )
         check_size(request.ByteSize())
+        await self.warn_before(operations, (), timeout_seconds)
 
         async def attempt(node: RemoteNode, seconds: float) -> Simulation:
             deadline = Deadline(seconds)
@@ -289,6 +330,8 @@ class Sender:
         simulation = await self._session.read(attempt, timeout_seconds)
         if not simulation.receipt.committed:
             raise rejected(simulation.receipt)
+        if self.rule_warnings:
+            self.rule_warnings.after(simulation.receipt, simulated=True)
         return simulation
 
 
@@ -341,4 +384,6 @@ def rejected(receipt: TransactionReceipt) -> Rejected:
         detail += f" (operation {receipt.failed_operation}, counted from 0)"
     if receipt.code is None or receipt.code not in Code.__members__:
         return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
+    if receipt.code == Code.RULE_VIOLATED and (lack := _LACKING_RIGHT.match(detail)):
+        return RuleLacksRight(detail, receipt, *lack.groups())
     return Rejected(Code(receipt.code), detail, receipt)

@@ -5,6 +5,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
+from google.protobuf.message import DecodeError
+
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import Microseconds
 from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfirmed, from_answer
@@ -12,6 +14,7 @@ from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.operations import Operation
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import transaction_pb2
 
 _KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})
 
@@ -135,6 +138,15 @@ class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transact
     def next_step(self) -> str:
         """The advice, with the transaction's id in its command."""
         return fill_in(super().next_step, transaction_id=self.transaction_id.hex())
+
+
+def read_body(transaction: SignedTransaction) -> transaction_pb2.TransactionBody:
+    """Returns the body of a signed transaction; an empty one if its bytes are no transaction."""
+    try:
+        body = transaction_pb2.SignedTransaction.FromString(transaction.raw).body
+        return transaction_pb2.TransactionBody.FromString(body)
+    except DecodeError:
+        return transaction_pb2.TransactionBody()
 
 
 def check_size(size: int) -> None:

@@ -26,12 +26,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Event, Refusal, firing_event, stored_detail
 from twinledger.ledger.state import Overlay
 from twinledger.twins.access import Access
+from twinledger.twins.access_rules import Permission
 from twinledger.twins.effects import RuleEffect
 from twinledger.twins.operations.registry import read_operation, work_of_operations
 from twinledger.twins.policy import NO_POLICY, policy_key, policy_of_leaf
 from twinledger.twins.reading import find_twin
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import Budget, dead_time_is_over, holds, is_true
+from twinledger.twins.rules.deciding import UNREADABLE, Budget, dead_time_is_over, holds, is_true
 from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.planning import Cause, charge_for_value, plan_actions, plan_derive
@@ -328,7 +329,23 @@ class RulePass:
             if earlier is None or self._held(earlier, inputs, bound, rule, when_new=True):
                 paths = ", ".join(condition.paths) or "nothing"
                 detail = f"{rule.name} on {bound.twin.twin_id}, which reads {paths}"
-                raise LedgerError(Code.RULE_VIOLATED, detail)
+                raise LedgerError(Code.RULE_VIOLATED, self._missing_right(bound, rule) or detail)
+
+    def _missing_right(self, bound: _Bound, rule: ActiveRule) -> str:
+        """Returns the detail for a `require` that may not read one of its paths; else nothing.
+
+        It goes by the policy alone, since the paths that an evaluation reached would betray values.
+        An author who may not read them all could not find this out by trying, and does not get it.
+        It charges no work, because a detail must not change what nodes agree on.
+        """
+        paths, access = rule.definition.expression.paths, bound.access
+        for path in paths:
+            if not access.decide(rule.author, Permission.READ, path).allowed:
+                author = self._context.authors[0]
+                if all(access.decide(author, Permission.READ, each).allowed for each in paths):
+                    return f"{rule.name} on {bound.twin.twin_id}, {UNREADABLE} {path}"
+                break
+        return ""
 
     # Events and effects.
 

@@ -10,7 +10,7 @@ from fastapi import APIRouter, Query, Response
 
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
-from twinledger.client.ledger import Ledger
+from twinledger.client.ledger import Ledger, relay_only
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.sending.sender import rejected
 from twinledger.client.sending.transactions import (
@@ -141,6 +141,7 @@ def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
 
 
 async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:
+    relay_only(ledger)
     if wait is Wait.NONE:
         return await ledger.post(transaction, timeout_seconds=WAITING_S)
     certified = wait is Wait.CERTIFIED

@@ -8,7 +8,7 @@ from sqlalchemy import select
 from twinledger.client.rule_rights import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading import consortium, model_scope
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
@@ -49,7 +49,8 @@ def checked(view: View, text: str) -> Checked:
     definition = parse_rule(text)
     twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])
-    return check_rule(text, models=models, twin_model=twin_model, series=_series(view, definition))
+    series, parents = _series(view, definition), model_scope.parents(view)
+    return check_rule(text, models=models, twin_model=twin_model, series=series, parents=parents)
 
 
 def _series(view: View, definition: RuleDefinition) -> list[str]:

@@ -35,6 +35,9 @@ CAUSES: Final = frozenset(
 )
 """The events after which a twin's rules run: all that can change what a rule reads."""
 
+UNREADABLE: Final = "which lacks the right to read"
+"""In the detail of a RULE_VIOLATED, the words before a path that the rule may not read."""
+
 Read: TypeAlias = Callable[[str], object]
 """Returns the value at a path of a twin, or `MISSING`."""
 

@@ -2,9 +2,10 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, Chain
+from tests.unit.execution.chain import MAKER, Chain, signer
 from tests.unit.execution.ruling import MODEL, adopt, fired, reported
-from tests.unit.ledger.wire import create, put_rule, put_sign_off, relate, set_, update
+from tests.unit.ledger.wire import admit, create, put_rule, put_sign_off, relate, set_, update
+from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import twins
 
@@ -39,6 +40,26 @@ def test_a_requirement_that_may_not_read_rejects(chain: Chain):
     adopt(chain, "require x > 0 || true", by=MAKER)
     assert chain.outcome(HIGH) == "RULE_VIOLATED"
     assert chain.outcome(HIGH, put_rule("pump", "member:maker", READ)) == "COMMITTED"
+
+
+def test_a_rejection_for_a_missing_right_names_it_whatever_the_values(chain: Chain):
+    adopt(chain, "require x > 0 && has(motor)", by=MAKER)
+    chain.submit(put_rule("pump", "member:maker", READ, path="reported/x"))
+    for change in (HIGH, LOW):  # only the first one reaches motor
+        assert chain.outcome(change) == "RULE_VIOLATED"
+        detail = chain.newest.refusals[0].detail
+        assert detail == "maker/rule@1 on pump, which lacks the right to read reported/motor"
+    assert chain.outcome(LOW, put_rule("pump", "member:maker", READ)) == "RULE_VIOLATED"
+    assert chain.newest.refusals[0].detail.endswith("which reads reported/motor, reported/x")
+
+
+def test_a_sender_that_may_not_read_what_a_rule_reads_learns_nothing_of_the_policy(chain: Chain):
+    adopt(chain, "require x > 0", by=MAKER)
+    device = signer("utility/gateway")
+    chain.submit(admit(device.identity, device.key.public_key, Role.DEVICE))
+    chain.submit(put_rule("pump", "everyone:device", READ, path="reported", effect=Effect.REVOKE))
+    assert chain.submit(HIGH, by=[device]).outcome == "RULE_VIOLATED"
+    assert chain.newest.refusals[0].detail == "maker/rule@1 on pump, which reads reported/x"
 
 
 def test_the_owners_rule_cannot_copy_what_its_operators_may_not_read(chain: Chain):

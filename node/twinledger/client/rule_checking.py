@@ -1,0 +1,77 @@
+"""Checks the text of a rule against the models, twins and other rules of a ledger."""
+
+import asyncio
+from collections.abc import Iterable
+
+from twinledger import rule_text
+from twinledger.client.models import Models
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.rule_rights import sampled_twins
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.rule_text import Checked
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.consortium_service_pb2 import ListModelsRequest, ListRulesRequest
+from twinledger.v1.model_pb2 import Model
+
+
+async def check(
+    reads: Reads,
+    models: Models,
+    text: str,
+    timeout_seconds: float | None,
+    *,
+    others: Iterable[RuleRecord] | None = None,
+    twin_model: str | None = None,
+) -> Checked:
+    """Returns the result of a rule's check, which may have problems.
+
+    Args:
+        reads: Reads twins and lists.
+        models: Reads models.
+        text: The rule.
+        timeout_seconds: The timeout of each read.
+        others: The rules that count as its copies for other models; by default all that are added.
+        twin_model: For a rule for one twin, the model that the twin is about to get.
+
+    Raises:
+        InvalidRule: for an error of syntax or form.
+        LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
+    """
+    parsed = await asyncio.to_thread(rule_text.parse_rule, text)
+    twins, parents = [], {}
+    if parsed.twin_id:
+        twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
+    elif parsed.model.startswith(CHECKED_PREFIX):
+        listed = reads.model_list(ListModelsRequest(page_size=PAGE_SIZE))
+        parents = {each.model.id: [*each.model.extends] async for each in listed}
+        if others is None:
+            others = await all_rules(reads, timeout_seconds)
+    else:
+        twins = await sampled_twins(reads, parsed, "", timeout_seconds)
+    if twin_model is None:
+        twin_model = twins[0].model if parsed.twin_id else ""
+    needed: dict[str, Model] = {}
+    for model_id in sorted({twin_model, *rule_text.models_named(parsed)}):
+        if model_id.startswith(CHECKED_PREFIX):
+            records = await models.resolve(model_id, timeout_seconds=timeout_seconds)
+            needed |= {key: each.model for key, each in records.items()}
+    return await asyncio.to_thread(
+        rule_text.check_rule,
+        text,
+        models=needed,
+        twin_model=twin_model,
+        series={each.name for twin in twins for each in twin.series},
+        parents=parents,
+        others=[each.definition for each in others or () if not each.disabled],
+    )
+
+
+async def all_rules(reads: Reads, timeout_seconds: float | None) -> list[RuleRecord]:
+    """Returns the newest version and the accepted versions of every rule."""
+    request, rules = ListRulesRequest(), list[RuleRecord]()
+    while True:
+        versions, request.after_name = await reads.rule_page(request, timeout_seconds)
+        rules += versions
+        if not request.after_name:
+            return rules

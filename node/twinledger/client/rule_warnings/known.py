@@ -1,0 +1,146 @@
+"""What a client has read about rules, models and twins in order to warn."""
+
+import asyncio
+import math
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.client.models import Models
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.twins import Twin
+from twinledger.client.rule_checking import all_rules
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import from_node
+from twinledger.twins.rules.definitions import read_definition
+
+_REMEMBERED_MAX: Final = 10_000
+_NAME_LENGTH_MAX: Final = 300
+_SERIES: Final = "telemetry/"
+
+
+@dataclass(frozen=True, slots=True)
+class Writing:
+    """A twin that this client records to.
+
+    Attributes:
+        rules: The ids of the rules that bind it.
+        latest_us: The time of each series' latest sample, as it was read.
+        sent_us: The latest time that was sent or simulated since, which may have had no effect.
+    """
+
+    rules: frozenset[str]
+    latest_us: Mapping[str, int]
+    sent_us: dict[str, int] = field(default_factory=dict)
+
+
+class Known:
+    """The rules of a ledger, and the ancestors of the models that a client has used.
+
+    Attributes:
+        reads: Reads without proofs.
+        models: Reads models in the same way.
+        rules: The versions that some member has accepted, as `refresh` last read them.
+        on_series: Each `require` and `when` among them, with each series that it reads.
+        writing: The twins whose samples such a rule may read, by id.
+        creating: The warnings for a new twin, by its owner and its registered model.
+    """
+
+    def __init__(self, reads: PlainReads, models: Models) -> None:
+        self.reads = reads
+        self.models = models
+        self.rules: Sequence[RuleRecord] = ()
+        self.on_series: Sequence[tuple[RuleRecord, str]] = ()
+        self.writing: dict[str, Writing] = {}
+        self.creating: dict[tuple[str, str], list[str]] = {}
+        self._parents: dict[str, Sequence[str]] = {}
+        self._read_at = self._failed_at = self._expired_at = -math.inf
+        self._lock = asyncio.Lock()
+
+    def is_fresh(self, age_seconds: float) -> bool:
+        """Returns whether the rules were read, or given up on, at most so long ago."""
+        oldest = max(time.monotonic() - age_seconds, self._expired_at)
+        return max(self._read_at, self._failed_at) > oldest
+
+    async def refresh(self, age_seconds: float) -> None:
+        """Reads the rules unless they are fresh. Concurrent calls share one read."""
+        oldest = time.monotonic() - age_seconds
+        async with self._lock:
+            if self._read_at > max(oldest, self._expired_at):
+                return
+            started = time.monotonic()
+            rules = [each for each in await all_rules(self.reads, None) if each.accepted_by]
+            self._read_at = started
+            if rules != self.rules:
+                self.rules, self.writing, self.creating = rules, {}, {}
+                self.on_series = [
+                    (each, path.removeprefix(_SERIES))
+                    for each in rules
+                    if each.kind != "derive"
+                    for path in read_definition(each.definition).expression.paths
+                    if path.startswith(_SERIES)
+                ]
+
+    def give_up(self) -> None:
+        """Notes a read that failed, so that a stream does not repeat it for each call."""
+        self._failed_at = time.monotonic()
+
+    def expire(self) -> None:
+        """Makes the next `refresh` read the rules."""
+        self._expired_at = time.monotonic()
+
+    def binding(self, twin: Twin) -> list[RuleRecord]:
+        """Returns the rules that bind a twin."""
+        return [
+            each
+            for each in self.rules
+            if twin.owner in each.accepted_by
+            if (each.definition.twin_id or twin.id, each.definition.model or twin.model)
+            == (twin.id, twin.model)
+        ]
+
+    async def twin(self, twin_id: str) -> Twin | None:
+        """Reads a twin; None if it does not exist or is hidden from this client."""
+        try:
+            return await self.reads.twin(twin_id, None)
+        except LedgerError as error:
+            if error.code not in (Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID, Code.ACCESS_DENIED):
+                raise
+            return None
+
+    async def start_writing(self, twin_id: str) -> Writing:
+        """Reads and remembers a twin that this client records to."""
+        if len(self.writing) >= _REMEMBERED_MAX:
+            self.writing.clear()
+        # Until the answer is there, and if none comes, other calls do not ask again.
+        writing = self.writing[twin_id] = Writing(frozenset(), {})
+        if twin := await self.twin(twin_id):
+            rules = frozenset(each.id for each in self.binding(twin))
+            latest_us = {each.name: each.latest_us for each in twin.series}
+            writing = self.writing[twin_id] = Writing(rules, latest_us)
+        return writing
+
+    async def ancestry(self, model_ids: Iterable[str]) -> Mapping[str, Sequence[str]]:
+        """Returns what some models and their ancestors extend. Each registered one is read once."""
+        if len(self._parents) >= _REMEMBERED_MAX:
+            self._parents.clear()
+            self.creating.clear()
+        ancestry: dict[str, Sequence[str]] = {}
+        wanted = [*model_ids]
+        while wanted and len(ancestry) < _REMEMBERED_MAX:
+            if (model_id := wanted.pop()) in ancestry:
+                continue
+            if model_id not in self._parents:
+                for record in (await self.reads.models([model_id], None)).values():
+                    self._parents[model_id] = [*record.model.extends]
+            if model_id in self._parents:
+                ancestry[model_id] = self._parents[model_id]
+                wanted += ancestry[model_id]
+        return ancestry
+
+
+def harmless(name: str) -> str:
+    """Returns a name that a node or another member chose, such that it cannot pose as advice."""
+    return from_node(name.replace("`", "'"), _NAME_LENGTH_MAX)

@@ -1,0 +1,148 @@
+"""Decides which transactions are examined for warnings, and bounds what that costs."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.connection.failures import RETRYABLE
+from twinledger.client.connection.session import Session
+from twinledger.client.models import Models
+from twinledger.client.operations import Operation
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.rule_warnings import new_data, rule_changes, twin_changes
+from twinledger.client.rule_warnings.known import Known
+from twinledger.client.rule_warnings.rights import Outlook
+from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
+from twinledger.client.warning import warn
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.untrusted import printable
+from twinledger.twins.models.records import CHECKED_PREFIX
+
+_STREAM_AGE_SECONDS: Final = 60.0
+"""For so long, new twins and samples are compared with the rules that were read last."""
+_PIPELINE_AGE_SECONDS: Final = 1.0
+"""The same for the other operations in `submit_many`. A single call reads the rules anew."""
+_STREAM_SECONDS_MAX: Final = 2.0
+_CHANGE_SECONDS_MAX: Final = 20.0
+
+_IN_STREAMS: Final = frozenset({"create_twin", "record"})
+_ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
+_EXAMINED: Final = (
+    _IN_STREAMS
+    | _ENDING_RULES
+    | {"add_rule", "register_model", "propose"}
+    | {"put_access_rule", "delete_access_rule", "put_sign_off"}
+)
+_RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
+_TWIN_EVENTS: Final = (EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED)
+_UNCHECKED: Final = "No node said in time which rules this ends, starts or keeps from working."
+
+
+class Lookout:
+    """Warns about the transactions of one client."""
+
+    def __init__(self, session: Session, sender: Sender) -> None:
+        reads = PlainReads(session)
+        self._session = session
+        self._known = Known(reads, Models(sender, reads))
+
+    async def before(
+        self,
+        operations: Sequence[Operation],
+        member: str,
+        timeout_seconds: float | None,
+        *,
+        pipelined: bool = False,
+    ) -> None:
+        """Warns about a member's transaction. No failure of a read keeps it from being sent."""
+        examined = [each for each in operations if _is_examined(each)]
+        if not examined:
+            return
+        known, kinds = self._known, {each.WhichOneof("kind") for each in examined}
+        age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
+        is_fresh = False
+        if kinds <= _IN_STREAMS:
+            age, seconds = _STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
+            is_fresh = known.is_fresh(age)
+            if is_fresh and not (known.on_series if kinds == {"record"} else known.rules):
+                return
+        try:
+            async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
+                if not is_fresh:
+                    await known.refresh(age)
+                warnings = await self._warnings(operations, examined, member)
+        except (LedgerError, TimeoutError) as error:
+            # Any other error is about the transaction or its sender, and the ledger will report it.
+            is_unanswered = not isinstance(error, LedgerError) or error.code in RETRYABLE
+            warnings = [_UNCHECKED] if is_unanswered and kinds & _ENDING_RULES else []
+            known.give_up()
+        warn(map(printable, dict.fromkeys(warnings)))
+
+    async def before_item(
+        self, item: TransactionInput, timeout_seconds: float | None, *, pipelined: bool = False
+    ) -> None:
+        """Does the same for an item of `submit_many`, or for a transaction that is signed."""
+        author = self._session.identity.name if self._session.identity else ""
+        if isinstance(item, SignedTransaction):
+            body = read_body(item)
+            author, item = body.authors[0].identity if body.authors else "", body.operations
+        operations = [item] if isinstance(item, Operation) else item
+        member = author.partition("/")[0]
+        await self.before(operations, member, timeout_seconds, pipelined=pipelined)
+
+    async def _warnings(
+        self, operations: Sequence[Operation], examined: Sequence[Operation], member: str
+    ) -> list[str]:
+        known, now_us = self._known, self._session.time.now_us
+        warnings = await rule_changes.of_rules(known, member, operations, now_us)
+        for twin_id in filter(None, dict.fromkeys(map(twin_changes.changed_twin, examined))):
+            warnings += await twin_changes.of_twin(known, twin_id, operations, now_us)
+        for removed in filter(None, (each.propose.remove_member.member for each in examined)):
+            warnings += rule_changes.of_removal(known, removed)
+        if models := [e.register_model.model for e in examined if e.HasField("register_model")]:
+            warnings += await new_data.of_models(known, models)
+        for model_id in filter(None, dict.fromkeys(each.create_twin.model for each in examined)):
+            warnings += await new_data.of_creation(known, member, model_id)
+        records = [each.record for each in examined if each.HasField("record")]
+        return warnings + await new_data.of_samples(known, records, now_us)
+
+    def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:
+        """Forgets what a transaction has outdated, and warns of each rule that failed after it."""
+        for event in receipt.events:
+            if event.kind in _RULE_EVENTS:
+                self._known.expire()
+            elif event.kind in _TWIN_EVENTS:
+                self._known.writing.pop(event.subject, None)
+        if receipt.firings:
+            outcome = ("would fail", "would take") if simulated else ("failed", "took")
+            warn(
+                printable(
+                    f"The rule {each.rule} {outcome[0]} on {each.twin_id}"
+                    f" ({': '.join(filter(None, (each.code, each.detail))) or 'no reason given'})."
+                    f" The transaction itself {outcome[1]} effect.".replace("`", "'")
+                )
+                for each in receipt.firings
+                if each.failed
+            )
+
+    async def of_acceptance(self, member: str, rule: RuleRecord) -> list[str]:
+        """Returns the warnings for a member that accepts a version, or has accepted it."""
+        await self._known.refresh(0.0)
+        outlook = Outlook(self._known, self._session.time.now_us)
+        warnings = await rule_changes.of_acceptance(self._known, member, rule, outlook)
+        return [*map(printable, warnings)]
+
+
+def _is_examined(operation: Operation) -> bool:
+    kind = operation.WhichOneof("kind")
+    if kind not in _EXAMINED:
+        return False
+    if kind == "create_twin":
+        return operation.create_twin.model.startswith(CHECKED_PREFIX)
+    if kind == "propose":
+        return operation.propose.HasField("remove_member")
+    return kind != "put_access_rule" or bool(twin_changes.changed_twin(operation))

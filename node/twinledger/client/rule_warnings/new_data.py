@@ -1,0 +1,106 @@
+"""Warnings for models, twins and samples that accepted rules will not see.
+
+Twins and samples come in streams. So their texts name the rule and not the twin, which lets Python
+display each once. A model is read once, and a twin again only if its samples go back in time.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.rule_warnings.known import Known
+from twinledger.rule_text.coverage import left_out, omission
+from twinledger.twins.rules.definitions import overlap
+from twinledger.v1.model_pb2 import Model
+from twinledger.v1.telemetry_pb2 import Record
+
+_TWINS_READ_MAX: Final = 32
+"""How many twins one transaction may cause to be read."""
+_RECENT_US: Final = 60_000_000
+"""A lone sample that is no older is taken to be its series' newest, unless the twin is known."""
+
+
+async def of_models(known: Known, models: Sequence[Model]) -> list[str]:
+    """Returns a warning for each member's rule that leaves out some of the models to register."""
+    if not any(each.definition.model for each in known.rules):
+        return []
+    new = {each.id: [*each.extends] for each in models}
+    older = await known.ancestry({it for each in new.values() for it in each} - new.keys())
+    members = sorted({member for each in known.rules for member in each.accepted_by})
+    parents = {**older, **new}
+    return [text for member in members for text in _omissions(known, member, [*new], parents)]
+
+
+async def of_creation(known: Known, member: str, model_id: str) -> list[str]:
+    """Returns a warning for each rule of a member that leaves out the model of its new twin."""
+    if (member, model_id) in known.creating:
+        return known.creating[member, model_id]
+    if all(each.definition.model in ("", model_id) for each in known.rules):
+        return []
+    if model_id not in (ancestry := await known.ancestry([model_id])):
+        return []
+    known.creating[member, model_id] = _omissions(known, member, [model_id], ancestry)
+    return known.creating[member, model_id]
+
+
+def _omissions(
+    known: Known, member: str, model_ids: Sequence[str], parents: Mapping[str, Sequence[str]]
+) -> list[str]:
+    own = [each for each in known.rules if member in each.accepted_by]
+    definitions, wanted = [each.definition for each in own], set(model_ids)
+    return [
+        f"The rule {rule.id}, which {member} has accepted, {omission(rule.definition, omitted)}."
+        for rule in own
+        if (omitted := [e for e in left_out(rule.definition, parents, definitions) if e in wanted])
+    ]
+
+
+async def of_samples(known: Known, records: Sequence[Record], now_us: int) -> list[str]:
+    """Returns a warning for each rule that will not see some of a transaction's samples."""
+    spans: dict[tuple[str, str], tuple[int, int]] = {}
+    for record in records:
+        for batch in record.batches:
+            if times_us := batch.times_us:
+                key = (record.twin_id, batch.series)
+                count, newest_us = spans.get(key, (0, times_us[-1]))
+                spans[key] = (count + len(times_us), max(newest_us, times_us[-1]))
+    warnings: dict[tuple[str, str], str] = {}
+    reads_left = _TWINS_READ_MAX
+    for (twin_id, series), (count, newest_us) in spans.items():
+        rules = [
+            rule
+            for rule, path in known.on_series
+            if overlap(series, path) and rule.definition.twin_id in ("", twin_id)
+        ]
+        writing = known.writing.get(twin_id)
+        if writing is None:
+            is_doubtful = count > 1 or newest_us < now_us - _RECENT_US
+        else:
+            sent_us = writing.sent_us.get(series, newest_us)
+            is_doubtful = writing.latest_us.get(series, newest_us) <= newest_us < sent_us
+        is_news = any((each.id, series) not in warnings for each in rules)
+        if is_doubtful and is_news and reads_left:
+            reads_left -= 1
+            writing = await known.start_writing(twin_id)
+        if writing is None:
+            continue
+        is_backdated = newest_us < writing.latest_us.get(series, newest_us)
+        for rule in rules:
+            if rule.id in writing.rules and (count > 1 or is_backdated):
+                warnings[rule.id, series] = _unseen_text(rule, series, is_backdated=is_backdated)
+        writing.sent_us[series] = max(newest_us, writing.sent_us.get(series, newest_us))
+    return [*warnings.values()]
+
+
+def _unseen_text(rule: RuleRecord, series: str, *, is_backdated: bool) -> str:
+    effect = "are recorded unchecked" if rule.kind == "require" else "cannot fire it"
+    if is_backdated:
+        return (
+            f"The rule {rule.id} sees only the latest sample of {series}. These samples are older,"
+            f" so they {effect}."
+        )
+    return (
+        f"The rule {rule.id} sees only the latest sample of each transaction, so the other samples"
+        f" of {series} {effect}. To let it see each, record them with --one-by-one"
+        " (one_by_one=True)."
+    )

@@ -1,0 +1,100 @@
+"""Warnings for a migration, a transfer or a change of policy: rules that end, start or break."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from twinledger.client import rule_checking
+from twinledger.client.operations import Operation
+from twinledger.client.reading import twin_requests
+from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.twins import Twin
+from twinledger.client.rule_rights import SAMPLED_TWINS
+from twinledger.client.rule_warnings.known import Known, harmless
+from twinledger.client.rule_warnings.rights import Outlook, first_few, relationships_of
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.queries.trace import Direction
+from twinledger.rule_text.coverage import same_effect
+from twinledger.v1 import access_pb2
+
+
+def changed_twin(operation: Operation) -> str:
+    """Returns the twin whose rules an operation may end, start or deprive of a right; else ""."""
+    if operation.put_access_rule.rule.effect == access_pb2.EFFECT_REVOKE:
+        return operation.put_access_rule.twin_id
+    return (
+        operation.migrate_twin.twin_id
+        or operation.transfer_twin.twin_id
+        or operation.delete_access_rule.twin_id
+        or operation.put_sign_off.twin_id
+    )
+
+
+async def of_twin(
+    known: Known, twin_id: str, operations: Sequence[Operation], now_us: int
+) -> list[str]:
+    """Returns the warnings for all that a transaction does to one twin."""
+    twin = await known.twin(twin_id) if known.rules else None
+    if twin is None:
+        return []
+    after = twin
+    for each in operations:
+        if each.migrate_twin.twin_id == twin_id:
+            after = replace(after, model=each.migrate_twin.model)
+        elif each.transfer_twin.twin_id == twin_id:
+            after = replace(after, owner=each.transfer_twin.new_owner)
+    old, new = known.binding(twin), known.binding(after)
+    warnings = [*_ended_and_started(twin, after, old, new)]
+    if after.model != twin.model:
+        for rule in new:
+            warnings += await _misfits(known, rule, after) if rule.definition.twin_id else []
+    present, future = Outlook(known, now_us), Outlook(known, now_us, operations)
+    obstacles = []
+    for before, then in [(twin, after), *((each, each) for each in await _sources(known, twin))]:
+        for rule in known.binding(then):
+            if found := await future.obstacles(rule, then):
+                was_bound = rule in known.binding(before)
+                earlier = await present.obstacles(rule, before) if was_bound else []
+                obstacles += [each for each in found if each not in earlier]
+    return warnings + first_few(obstacles)
+
+
+def _ended_and_started(
+    twin: Twin, after: Twin, old: Sequence[RuleRecord], new: Sequence[RuleRecord]
+) -> Iterator[str]:
+    """Yields a warning for each rule that ends or starts, unless a copy takes its place."""
+    owner, model = harmless(after.owner), harmless(after.model)
+    change = "transfer" if after.owner != twin.owner else "migration"
+    for rule in old:
+        if not any(same_effect(rule.definition, each.definition) for each in new):
+            if rule.definition.model not in ("", after.model):
+                reason = f"it is for exactly {harmless(twin.model)}. To keep it, add and accept a"
+                reason += f" copy for {model}, under another name"
+            else:
+                reason = f"{owner} has not accepted it"
+            yield f"The {change} ends the rule {rule.id} ({rule.kind}) for {twin.id}: {reason}."
+    for rule in new:
+        if not any(same_effect(rule.definition, each.definition) for each in old):
+            start = f"The {change} starts the rule {rule.id} ({rule.kind}) for {twin.id}"
+            yield f"{start}: {owner} has accepted it."
+
+
+async def _misfits(known: Known, rule: RuleRecord, after: Twin) -> list[str]:
+    """Returns a warning if a rule for one twin does not fit the model that the twin gets."""
+    with suppress_codes(Code.MODEL_NOT_FOUND, Code.BAD_MODEL):  # the migration is rejected then
+        checked = await rule_checking.check(
+            known.reads, known.models, rule.text, None, twin_model=after.model
+        )
+        stays = f"The rule {rule.id} stays with {after.id}, but does not fit its new model"
+        return [f"{stays}: {each.message}" for each in checked.problems[:1]]
+    return []
+
+
+async def _sources(known: Known, twin: Twin) -> list[Twin]:
+    """Returns the first few twins from which a rule may act on this one."""
+    names = sorted({name for rule in known.rules for name in relationships_of(rule)})
+    if not names:
+        return []
+    request = twin_requests.trace(twin.id, Direction.UPSTREAM, 1, names, SAMPLED_TWINS + 1)
+    reached = (await known.reads.trace(request, None)).twins
+    sources = [await known.twin(each.id) for each in reached if each.id != twin.id]
+    return [each for each in sources if each and not each.retired]

@@ -1,0 +1,43 @@
+"""The subtypes and later versions of its model that a rule leaves out."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from twinledger.twins.models.family import family
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+_NAMED_MAX: Final = 5
+
+
+def same_effect(one: RuleDefinition, other: RuleDefinition) -> bool:
+    """Returns whether two rules differ only in their names and in the twins that they are for."""
+    return (one.require, one.derive, one.when) == (other.require, other.derive, other.when)
+
+
+def left_out(
+    definition: RuleDefinition,
+    parents: Mapping[str, Iterable[str]],
+    others: Iterable[RuleDefinition],
+) -> list[str]:
+    """Returns the subtypes and later versions of a rule's model that have no such rule.
+
+    Args:
+        definition: The rule.
+        parents: The models that each known model extends directly.
+        others: The rules among which a copy for another model may be.
+    """
+    if not definition.model.startswith(CHECKED_PREFIX):
+        return []
+    covered = {each.model for each in (definition, *others) if same_effect(definition, each)}
+    return sorted(family(definition.model, parents) - covered)
+
+
+def omission(definition: RuleDefinition, models: Sequence[str]) -> str:
+    """Returns the words for the models that a rule leaves out, to follow the rule's name."""
+    more = f" and {len(models) - _NAMED_MAX} more" if len(models) > _NAMED_MAX else ""
+    return (
+        f"is for exactly {definition.model}, and does not bind the twins of its subtypes and later"
+        f" versions: {', '.join(models[:_NAMED_MAX])}{more}; add and accept a copy for each, under"
+        " another name"
+    )
