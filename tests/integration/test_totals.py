@@ -8,7 +8,7 @@ import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -283,6 +283,18 @@ def test_a_twin_that_does_not_exist_has_no_totals_of_zero(world: World, verify: 
     asyncio.run(read())
 
 
+def test_totals_come_by_the_months_of_a_zone(world: World):
+    async def read() -> list[tuple[int, float]]:
+        async with world.connected() as ledger:
+            months = ledger.twins.calendar_totals(
+                "pump", "flow", date(2019, 12, 1), date(2020, 3, 1), every="1mo", tz="America/Lima"
+            )
+            return [((each.to_us - each.from_us) // DAY_US, each.sum) async for each in months]
+
+    assert asyncio.run(read()) == [(31, 4.0), (31, 8.0), (29, 0.0)]
+
+
+DAYS = "--from 2019-12-31 --to 2020-01-03"
 FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
 
 
@@ -293,6 +305,11 @@ FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
         (f"pump flow {FIRST_DAY} --hourly", 0, "2020-01-01T23:00Z  0"),
         (f"pump flow {FIRST_DAY} --json", 0, '"mean": 2.0'),
         (f"pomp flow {FIRST_DAY} --proof p", 1, "TWIN_NOT_FOUND"),
+        (f"pump flow {DAYS} --tz=America/Lima", 0, "from     2019-12-31T00:00-05:00"),
+        (f"pump flow {DAYS} --tz=America/Lima --every 1d", 0, "2020-01-01T00:00-05:00  2"),
+        (f"pump flow {DAYS} --tz=Asia/Kolkata --every 1d", 1, "a mirror adds up the samples"),
+        (f"pump flow {DAYS} --tz=Lima", 2, "not a time zone"),
+        (f"pump flow {FIRST_DAY} --every 1d", 2, "--every needs --tz"),
         (f"pump secret {FIRST_DAY}", 0, "samples  2"),
         (f"pump flux {FIRST_DAY}", 0, "pump has no series flux; it has flow and secret."),
         (f"pump speed {FIRST_DAY}", 0, "speed is a property of pump, not a series"),

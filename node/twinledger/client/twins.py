@@ -1,10 +1,11 @@
 """`ledger.twins`: changes and reads twins."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from datetime import date
 from typing import Annotated, Final
 
 from twinledger.arguments.checking import checked_methods, unchecked
-from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
+from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
 from twinledger.client import commands, operations
 from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.connection.session import Session
@@ -27,6 +28,7 @@ from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
+from twinledger.ledger.canonical import Timestamp
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
@@ -482,6 +484,35 @@ class Twins:
         for request in twin_requests.hourly_pages(twin_id, series, start, end):
             for hour in await self._reads.totals(request, None):
                 yield hour
+
+    async def calendar_totals(
+        self,
+        twin_id: str,
+        series: str,
+        start: date | Timestamp | Microseconds,
+        end: date | Timestamp | Microseconds,
+        *,
+        every: str = "1d",
+        tz: str,
+    ) -> AsyncGenerator[Totals, None]:
+        """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
+
+        Each is read at its own height. The first and the last are cut off at the range's ends.
+
+        Args:
+            twin_id: The twin.
+            series: The series.
+            start: The beginning. A date, or a datetime without a zone, is read in `tz`.
+            end: The end, which is excluded.
+            every: Such as `6h`, `1d`, `1w` (from Monday), `1mo` or `1y`.
+            tz: Such as `Europe/Berlin`, `UTC` or `+02:00`.
+
+        Raises:
+            LedgerError: as `totals`. BAD_REQUEST comes before the first period, also in a zone
+                whose days do not begin at a full hour of UTC.
+        """
+        for request in twin_requests.calendar_periods(twin_id, series, (start, end), every, tz):
+            yield (await self._reads.totals(request, None))[0]
 
     async def trace(
         self,

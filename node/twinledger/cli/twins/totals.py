@@ -1,5 +1,7 @@
 """`twinledger twin totals`: the count, minimum, maximum, sum and mean of a series."""
 
+from datetime import UTC, tzinfo
+from functools import partial
 from pathlib import Path
 
 import click
@@ -12,13 +14,31 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
+from twinledger.client.local_time import (
+    check_hours,
+    iso_time,
+    local_microseconds,
+    local_text,
+    zone_name,
+    zone_named,
+)
 from twinledger.client.typed_times import hour_bound
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import shortened
 from twinledger.proofs.wording.phrases import names, rounded
 from twinledger.twins.totals import hour_text
 
 
+def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None) -> tzinfo | None:
+    try:
+        return None if name is None else zone_named(name)
+    except LedgerError as error:
+        raise click.BadParameter(error.detail) from error
+
+
 def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int | None:
+    if (zone := ctx.params.get("zone")) and (written := iso_time(text)):
+        return local_microseconds(written, zone)
     time_us = time_of(ctx, parameter, text)
     return None if time_us is None else hour_bound(text, time_us, is_end=parameter.name == "to_us")
 
@@ -27,6 +47,7 @@ def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int |
     example="""
 twinledger twin totals pump-7 flow --from 2026-12-01T00:00Z --to 2027-01-01T00:00Z --devnet D
 twinledger twin totals pump-7 flow --from now-12h --hourly
+twinledger twin totals meter-1 kwh --from 2026-03-01 --to 2026-04-01 --every 1d --tz Europe/Berlin
 twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:00Z --proof f.proof
 """,
 )
@@ -52,6 +73,19 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
 @click.option(
     "--hourly", is_flag=True, help="Show each hour. Samples are checked with such a proof."
 )
+@click.option(
+    "--tz",
+    "zone",
+    callback=_zone_of,
+    is_eager=True,
+    metavar="ZONE",
+    help="Such as Europe/Berlin or +02:00. Times are shown in it, and by default read in it.",
+)
+@click.option(
+    "--every",
+    metavar="LENGTH",
+    help="Show each day (1d), week (1w), month (1mo) or year (1y) of the zone in --tz.",
+)
 @click.option("--proof", "out", type=FILE, help="Write a file that proves the totals to anyone.")
 @connection_options
 def totals(
@@ -61,6 +95,8 @@ def totals(
     from_us: int,
     to_us: int,
     hourly: bool,
+    zone: tzinfo | None,
+    every: str | None,
     out: Path | None,
     connection: Connection,
 ) -> None:
@@ -69,9 +105,20 @@ def totals(
     Samples count by their own times. Totals are kept for ever, also when the nodes no longer keep
     the samples. `twinledger verify` checks a proof offline, and a file of samples against it.
     """
+    if every and (zone is None or hourly or out):
+        raise click.UsageError(
+            "--every needs --tz, such as Europe/Berlin or UTC, and takes no --hourly or --proof."
+        )
+    check_hours(from_us, to_us, zone or UTC)
+    time_text = hour_text if zone is None else partial(local_text, zone=zone)
 
     async def work(ledger: Ledger) -> list[Totals]:
-        if hourly and out is None:
+        if every and zone:
+            periods = ledger.twins.calendar_totals(
+                twin_id, series, from_us, to_us, every=every, tz=zone_name(zone)
+            )
+            rows = [row async for row in periods]
+        elif hourly and out is None:
             rows = [
                 row async for row in ledger.twins.hourly_totals(twin_id, series, from_us, to_us)
             ]
@@ -87,14 +134,19 @@ def totals(
         write_proof(question, None, out, connection)
     elif wants_json():
         print_json({"twin": twin_id, "series": series, "totals": rows})
+    elif every:
+        print_table(
+            ("FROM", "TO", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
+            [(time_text(row.from_us), time_text(row.to_us), *_figures(row)) for row in rows],
+        )
     elif hourly:
         print_table(
             ("HOUR", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
-            [(hour_text(row.from_us), *_figures(row)) for row in rows],
+            [(time_text(row.from_us), *_figures(row)) for row in rows],
         )
     else:
         labels = ("from", "to", "samples", "min", "max", "sum", "mean")
-        cells = (hour_text(from_us), hour_text(to_us), *_figures(rows[0]))
+        cells = (time_text(from_us), time_text(to_us), *_figures(rows[0]))
         print_fields([("twin", twin_id), ("series", series), *zip(labels, cells, strict=True)])
 
 

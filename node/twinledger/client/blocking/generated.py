@@ -13,11 +13,12 @@ from collections.abc import (
     Sequence,
 )
 from contextlib import AbstractContextManager
+from datetime import date
 from pathlib import Path
 from typing import Annotated, Self
 
 from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
+from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
@@ -55,6 +56,7 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
@@ -512,6 +514,24 @@ class SyncTwins:
         See `Twins.hourly_totals`.
         """
         return self._thread.iterate(self._async.hourly_totals(twin_id, series, start, end))
+
+    def calendar_totals(
+        self,
+        twin_id: str,
+        series: str,
+        start: date | Timestamp | Microseconds,
+        end: date | Timestamp | Microseconds,
+        *,
+        every: str = "1d",
+        tz: str,
+    ) -> Iterator[Totals]:
+        """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
+
+        See `Twins.calendar_totals`.
+        """
+        return self._thread.iterate(
+            self._async.calendar_totals(twin_id, series, start, end, every=every, tz=tz)
+        )
 
     def trace(
         self,
@@ -1008,6 +1028,13 @@ class SyncRuleRegistry:
         return self._thread.run(
             self._async.rights(version, definition, timeout_seconds=timeout_seconds)
         )
+
+    def pitfalls(self, name: str) -> Sequence[str]:
+        """Returns the warnings that `accept` gives for a version, also if it is accepted already.
+
+        See `RuleRegistry.pitfalls`.
+        """
+        return self._thread.run(self._async.pitfalls(name))
 
     def full_name(self, name: str) -> str:
         """Returns a name without a version with its member in front, or raises INVALID_RULE.

@@ -1,11 +1,14 @@
 """Builds the requests about twins that plain and proven reads both take."""
 
 from collections.abc import Iterable, Iterator
+from datetime import date
 from typing import Final
 
 from twinledger.arguments.forms import Time
+from twinledger.client.local_time import Steps, local_microseconds, zone_named
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.wire import PAGE_SIZE, microseconds
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
@@ -38,6 +41,18 @@ def hourly_pages(
         request = totals(twin_id, series, time_us, min(time_us + page_us, to_us))
         request.hourly = True
         yield request
+
+
+def calendar_periods(
+    twin_id: str, series: str, bounds: Iterable[date | Timestamp | int], every: str, tz: str
+) -> list[twin_service_pb2.GetTotalsRequest]:
+    """Returns a request for each step of a zone's calendar between two bounds."""
+    steps = Steps.parse(every, zone_named(tz))
+    from_us, to_us = (
+        local_microseconds(each, steps.zone) if isinstance(each, date) else microseconds(each)
+        for each in bounds
+    )
+    return [totals(twin_id, series, *each) for each in steps.whole_hours(from_us, to_us)]
 
 
 def history(twin_id: str, after_version: int) -> twin_service_pb2.GetHistoryRequest:
