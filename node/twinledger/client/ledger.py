@@ -273,12 +273,7 @@ class Ledger:
                 single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        examine = self._lookout and partial(
-            self._lookout.before_item, timeout_seconds=timeout_seconds, pipelined=True
-        )
-        async for result in results_of(pipeline, items, examine):
-            if result.status and result.status.receipt:
-                self._sender.warn_after(result.status.receipt)
+        async for result in results_of(pipeline, items):
             yield result
 
     def pipeline(
@@ -295,6 +290,7 @@ class Ledger:
             window=window,
             wait=wait,
             timeout_seconds=timeout_seconds,
+            rule_warnings=self._lookout,
         )
 
     async def transaction(

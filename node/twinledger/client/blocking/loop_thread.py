@@ -168,16 +168,18 @@ async def _exchange(
     pipeline: Pipeline, chunk: list[SignedTransaction]
 ) -> tuple[list[TransactionResult], int]:
     """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
+    for each in chunk:
+        await pipeline.warn_before(each)
     pipeline.add(chunk)
     outcomes = pipeline.take_ready()
     while not pipeline.room:
         outcomes += await pipeline.take()
-    return outcomes, pipeline.room
+    return pipeline.warn_after(outcomes), pipeline.room
 
 
 async def _rest(pipeline: Pipeline) -> list[TransactionResult]:
     pipeline.end()
-    return await pipeline.take()
+    return pipeline.warn_after(await pipeline.take())
 
 
 class BlockingConnector(Generic[Item, Result]):

@@ -13,8 +13,6 @@ import time
 from collections.abc import (
     AsyncGenerator,
     AsyncIterable,
-    Awaitable,
-    Callable,
     Coroutine,
     Iterable,
     Sequence,
@@ -30,7 +28,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
-from twinledger.client.sending.sender import Sender, receipt_of, status_of
+from twinledger.client.sending.sender import RuleWarnings, Sender, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import Item, TransactionResult, Window
@@ -70,10 +68,12 @@ class Pipeline:
         window: int,
         wait: Wait,
         timeout_seconds: float | None,
+        rule_warnings: RuleWarnings | None = None,
     ) -> None:
         """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
         self._session = session
         self._sender = Sender(session)
+        self._sender.rule_warnings = rule_warnings
         self._prove_receipt = prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
         self._settling: set[asyncio.Task[None]] = set()
@@ -116,6 +116,18 @@ class Pipeline:
     def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
         """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
         return self._sender.draft_of(item)
+
+    async def warn_before(self, item: TransactionInput) -> None:
+        """Warns of the rules that an item would end, pass by or keep from working."""
+        if lookout := self._sender.rule_warnings:
+            await lookout.before_item(item, self._timeout_seconds, pipelined=True)
+
+    def warn_after(self, results: list[TransactionResult]) -> list[TransactionResult]:
+        """Warns of the rules that failed after some transactions, and returns their results."""
+        for each in results:
+            if each.status and each.status.receipt:
+                self._sender.warn_after(each.status.receipt)
+        return results
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
@@ -381,16 +393,11 @@ class Pipeline:
 
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.
 
-Examine: TypeAlias = Callable[[TransactionInput], Awaitable[None]]
 Items = Iterable[TransactionInput] | AsyncIterable[TransactionInput]
 
 
-async def results_of(
-    pipeline: Pipeline, items: Items, examine: Examine | None = None
-) -> AsyncGenerator[TransactionResult, None]:
+async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult, None]:
     """Feeds `items` into the pipeline, and yields each result when known, in any order.
-
-    `examine` is awaited for each item before it is signed or sent.
 
     An error of the source or of a key is raised after the results of all that was sent.
 
@@ -398,10 +405,10 @@ async def results_of(
         LedgerError: nothing can be sent at all.
     """
     async with pipeline:
-        feeder = _Feeder(pipeline, items, examine)
+        feeder = _Feeder(pipeline, items)
         try:
             while results := await pipeline.take():
-                for result in results:
+                for result in pipeline.warn_after(results):
                     yield result
             if feeder.signing_error is not None:
                 raise feeder.signing_error
@@ -414,8 +421,7 @@ async def results_of(
 class _Feeder:
     """Reads items until they fill a group or the source makes it wait, and then adds them."""
 
-    def __init__(self, pipeline: Pipeline, items: Items, examine: Examine | None) -> None:
-        self._examine = examine
+    def __init__(self, pipeline: Pipeline, items: Items) -> None:
         self._pipeline = pipeline
         self._waiting: list[Draft | SignedTransaction] = []
         self._room = 0
@@ -433,8 +439,7 @@ class _Feeder:
                 await self._take(item)
 
     async def _take(self, item: TransactionInput) -> None:
-        if self._examine:
-            await self._examine(item)
+        await self._pipeline.warn_before(item)
         if not self._waiting:
             await self._pipeline.wait_room()
             self._room = min(self._pipeline.room, TRANSACTIONS_MAX)

@@ -47,6 +47,11 @@ class RuleWarnings(Protocol):
     ) -> None:
         """Warns about a member's transaction that is about to be signed or simulated."""
 
+    async def before_item(
+        self, item: TransactionInput, timeout_seconds: float | None, /, *, pipelined: bool = False
+    ) -> None:
+        """Does the same for an item of `submit_many`, or for a transaction that is signed."""
+
     def after(self, receipt: TransactionReceipt, /, *, simulated: bool = False) -> None:
         """Warns of the rules that failed after a transaction."""
 
