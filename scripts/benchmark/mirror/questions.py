@@ -19,6 +19,7 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database import bulk, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import samples, twins
 from twinledger.mirror.reading.filters import parse_search
@@ -112,7 +113,7 @@ def fill(database: Database, size: int) -> None:
         connection.commit()
         if not is_sqlite(connection):  # as its autovacuum would have done by now
             connection.execution_options(isolation_level="AUTOCOMMIT")
-            for table in (schema.twins, schema.properties, schema.samples, schema.totals):
+            for table in (schema.twins, schema.properties, schema.sample_rows, schema.totals):
                 connection.exec_driver_sql(f"VACUUM ANALYZE {table.name}")
 
 
@@ -150,8 +151,7 @@ def _properties(every: Iterable[TwinRecord]) -> Iterator[Values]:
 
 def _fill_series(connection: Connection, key: tuple[str, str], length_us: int, size: int) -> None:
     pairs = [(_START_US + index * length_us // size, math.sin(index)) for index in range(size)]
-    rows = ((*key, time_us, 1, 0, *values.sample_columns(n), 1) for time_us, n in pairs)
-    _insert(connection, schema.samples, rows)
+    store_samples(connection, [(*key, us, 1, 0, *values.sample_columns(n), 1) for us, n in pairs])
     last = (*key, size, _START_US, pairs[-1][0], *values.columns(pairs[-1][1]), *_ORIGIN)
     _insert(connection, schema.series, [last])
     for period, period_us in (("hour", HOUR_US), ("day", DAY_US)):

@@ -36,7 +36,8 @@ SNAPSHOT_HEIGHT = 1200
 PRUNING = f'snapshot_every = {SNAPSHOT_HEIGHT}\nkeep_blocks = 1\narchive = "utility/admin"\n'
 NODES = ("utility-1", "maintenance-1")
 USERS_OWN = """CREATE SCHEMA own; CREATE VIEW own.means AS SELECT mean FROM v_totals;
-    GRANT SELECT ON v_totals TO pg_monitor"""
+    CREATE VIEW own.numbers AS SELECT number FROM samples;
+    GRANT SELECT ON v_totals, samples TO pg_monitor"""
 
 
 @dataclass
@@ -294,9 +295,10 @@ def test_a_migrated_mirror_has_the_tables_of_a_new_one(site, answers, kind, tmp_
 def test_a_users_view_and_grant_outlast_the_migration(site, answers):
     require(site, "postgresql")
     with connected(site.databases["postgresql"]) as database:
-        assert database.execute("SELECT count(*) FROM own.means").fetchone()[0] > 0
-        granted = "SELECT has_table_privilege('pg_monitor', 'v_totals', 'SELECT')"
-        assert database.execute(granted).fetchone() == (True,)
+        for view, table in (("means", "v_totals"), ("numbers", "samples")):
+            assert database.execute(f"SELECT count(*) FROM own.{view}").fetchone()[0] > 0
+            granted = f"SELECT has_table_privilege('pg_monitor', '{table}', 'SELECT')"
+            assert database.execute(granted).fetchone() == (True,)
 
 
 def test_proofs_verify_alike_in_both_directions(site, user, answers, release):

@@ -11,6 +11,7 @@ import psycopg
 import pytest
 
 from tests.postgres import PASSWORD, postgres  # noqa: F401 - a fixture
+from tests.unit.migrations.earlier_mirror import ask, downgrade
 from tests.unit.migrations.next_versions import (
     NOTE,
     NOTES,
@@ -203,13 +204,8 @@ def test_a_folder_whose_chain_was_moved_away_is_migrated_and_rebuilds_it(request
 def version_5(request) -> str:
     """A mirror on PostgreSQL that still needs its first migration."""
     url = created(request, "postgresql").location
-    execute(url, "UPDATE mirror SET schema_version = 5")
+    downgrade(url, 5)
     return url
-
-
-def ask(url: str, query: str):
-    with psycopg.connect(url) as connection:
-        return connection.execute(query).fetchall()
 
 
 def test_a_view_is_replaced_where_it_is_and_keeps_its_options(version_5):
@@ -222,14 +218,18 @@ def test_a_view_is_replaced_where_it_is_and_keeps_its_options(version_5):
     assert ask(version_5, "SELECT schema_version FROM mirror") == [(Mirror.format.version,)]
 
 
-def test_a_role_that_owns_nothing_goes_on_without_an_optional_migration(version_5, caplog):
-    execute(version_5, f"CREATE ROLE guest LOGIN PASSWORD '{PASSWORD}'")
-    execute(version_5, "GRANT ALL ON ALL TABLES IN SCHEMA public TO guest")
-    subject = Mirror(version_5.replace("//mirror:", "//guest:"))
+def test_a_role_that_owns_nothing_goes_on_without_an_optional_step(request, caplog, monkeypatch):
+    url = created(request, "postgresql").location
+    execute(url, f"CREATE ROLE guest LOGIN PASSWORD '{PASSWORD}'")
+    execute(url, "GRANT ALL ON ALL TABLES IN SCHEMA public TO guest")
+    subject = Mirror(url.replace("//mirror:", "//guest:"))
+    released = subject.format.version
+    harmless = Migration("an index", subject.change, is_optional=True)
+    monkeypatch.setattr(subject.format, "migrations", (*subject.format.migrations, harmless))
     with opened(subject.url) as (_, writer):
         assert writer.append(story().blocks[3:]).height == story().height
     assert "must own the tables and views" in caplog.text
-    assert subject.state()[0] == 5
+    assert subject.state()[0] == released
     with subject.next_release(), refused(Code.DATABASE_READ_ONLY) as caught:
         subject.start()
     assert "must own" in caught.value.detail

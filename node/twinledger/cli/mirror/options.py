@@ -77,8 +77,8 @@ def source_of(connection: Connection) -> Source:
 def require_mirror(database: Database, chain_id: bytes) -> None:
     """Raises unless the database answers, and a mirror of this chain has run on it."""
     try:
-        with database.reading() as snapshot:
-            stored_chain = identify(snapshot, database.name)
+        with database.reading(any_version=True) as snapshot:
+            stored_chain = identify(snapshot, database.name, any_version=True)
     except LedgerError as error:
         if error.code is not Code.MIRROR_NOT_READY:
             raise

@@ -62,7 +62,7 @@ def status(connection: Connection, files: Files) -> None:
 def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
     try:
         require_mirror(database, chain_id)
-        with database.reading() as snapshot:
+        with database.reading(any_version=True) as snapshot:
             position = read_position(snapshot)
     except LedgerError as error:
         if report.pid is None and not CATALOGUE[error.code].waiting_helps:

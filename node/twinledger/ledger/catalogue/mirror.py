@@ -64,6 +64,12 @@ MIRROR: dict[Code, Entry] = {
         "1.0 cannot be migrated: keep it, and give the mirror an empty one.",
         STATE,
     ),
+    Code.DATABASE_MIGRATION_BLOCKED: Entry(
+        "Something that was added to the database is in the way of its migration",
+        "Nothing is lost. Save its definition and drop it, start the mirror, and create it again. "
+        "A view can stay if the mirror's role owns it or is a member of its owner.",
+        STATE,
+    ),
     Code.DATABASE_IN_USE: Entry(
         "Another program is writing to the mirror's database",
         "Stop the other mirror or program, or give this mirror a database of its own.",

@@ -63,6 +63,21 @@ def delete(connection: Connection, table: Table, keys: Sequence[Values]) -> None
         _execute_many(connection, f"DELETE FROM {table.name} WHERE {condition}", keys)
 
 
+def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) -> list[Values]:
+    """Returns the rows that have these keys, with one step in the index for each."""
+    driver, key = driver_of(connection), list(table.primary_key)
+    query = f"SELECT {_names(table.columns)} FROM {table.name} WHERE ({_names(key)}) ="
+    if is_sqlite(connection):
+        query = f"{query} ({', '.join('?' * len(key))})"
+        return [row for each in keys for row in driver.execute(query, each)]
+    arrays = ", ".join(f"%s::{_POSTGRESQL_TYPES[type(each.type).__name__]}[]" for each in key)
+    wanted = ", ".join(f'k."{each.name}"' for each in key)
+    # The limit keeps the planner from joining the keys with the whole table.
+    lookups = f"unnest({arrays}) k({_names(key)}), LATERAL ({query} ({wanted}) LIMIT 1) r"
+    columns = [[each[index] for each in keys] for index in range(len(key))]
+    return list(driver.execute(f"SELECT r.* FROM {lookups}", columns))
+
+
 def first_row(connection: Connection, query: str, parameters: Values) -> Values | None:
     """Returns the first row of a query that is run very often. It has ? for each parameter."""
     statement = query if is_sqlite(connection) else query.replace("?", "%s")

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, Row, Table, select, text
+from sqlalchemy import Connection, Row, Table, func, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
@@ -75,7 +75,7 @@ def check(database: Database) -> Report:
     Raises:
         LedgerError: MIRROR_NOT_READY if there are no tables, or a code that begins with DATABASE.
     """
-    with database.reading(None) as connection, scratch_database() as scratch:
+    with database.reading(None, any_version=True) as connection, scratch_database() as scratch:
         position, findings = read_position(connection), Findings(scratch)
         if is_sqlite(connection):  # questions go by the indexes, which nothing else here reads
             for fault in connection.scalars(text("PRAGMA integrity_check(20)")):
@@ -86,12 +86,20 @@ def check(database: Database) -> Report:
             records = _check_state(connection, position.newest, Roots(scratch), findings)
         state_is_sound = position.height is not None and not findings.listed
         transactions = _History(connection, position, findings).check()
+        if _has(connection, schema.series_ids):
+            _check_series_ids(connection, findings)
         if state_is_sound:  # or its faults would be blamed on history
             _check_last_changes(connection, position, findings)
             _check_digests(connection, position, findings)
         return Report(
             position, records, transactions, tuple(findings.listed), findings.counts.total()
         )
+
+
+def _has(connection: Connection, table: Table) -> bool:
+    """Returns whether the database has a table. It may not be migrated yet."""
+    version = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
+    return schema.is_in_version(table, version)
 
 
 def _note_stored(connection: Connection, table: Table, findings: Findings) -> None:
@@ -103,6 +111,7 @@ def _check_state(
     connection: Connection, header: BlockHeader, roots: Roots, findings: Findings
 ) -> int:
     count = 0
+    tables = [table for table in schema.STATE_TABLES if _has(connection, table)]
     for records in streamed(connection, select(schema.records)):
         count += len(records)
         expected: defaultdict[Table, list[Values]] = defaultdict(list)
@@ -111,8 +120,8 @@ def _check_state(
                 roots.add([(key, raw)])
                 for table, row in rows_of(key, raw):
                     expected[table].append(row)
-        for table, rows in expected.items():
-            findings.note_rows(table, rows, stored=False)
+        for table in tables:
+            findings.note_rows(table, expected[table], stored=False)
     for twin_id in roots.mismatches(header.state_root):
         if twin_id:
             problem = "has another root than that of its properties, relationships and series"
@@ -122,7 +131,7 @@ def _check_state(
             findings.add(schema.records.name, (), problem)
     for groups in streamed(connection, COUNTED_TWINS):
         findings.note_rows(schema.twin_counts, map(tuple, groups), stored=False)
-    for table in schema.STATE_TABLES:
+    for table in tables:
         _note_stored(connection, table, findings)
     findings.compare("the records")
     return count
@@ -159,8 +168,8 @@ class _History:
         with self._findings.unless_unreadable(schema.subtrees, ()):
             rows = subtrees.completed_rows(self._connection, 0, self._position.next_height)
             self._findings.note_rows(schema.subtrees, rows, stored=False)
-        for table in schema.HISTORY_TABLES:
-            if table is not schema.changes:
+        for table in (*schema.HISTORY_TABLES, schema.samples):
+            if table not in (schema.changes, schema.series_ids, schema.sample_rows):
                 _note_stored(self._connection, table, self._findings)
         self._note_stored_changes()
         self._findings.compare("the stored blocks")
@@ -264,6 +273,19 @@ def _with_value_apart(change: Values) -> tuple[Values, str | None]:
     if content is not None and change[_VALUE][0] in ("int", "list", "map"):
         content = repr(json.loads(content, parse_int=lambda digits: double_if_equal(int(digits))))
     return change[: _VALUE.start] + change[_VALUE.stop :], content
+
+
+def _check_series_ids(connection: Connection, findings: Findings) -> None:
+    """Finds what the view `samples` does not show: ids and rows that lack each other."""
+    ids, rows = schema.series_ids.c, schema.sample_rows.c
+    first = select(func.min(rows.height)).where(rows.series_id == ids.series_id).scalar_subquery()
+    misdated = select(ids.twin_id, ids.series).where(ids.height.is_distinct_from(first))
+    for key in chain.from_iterable(streamed(connection, misdated)):
+        findings.add(schema.series_ids.name, key, "does not have the height of its first sample")
+    has_name = select(ids.series_id).where(ids.series_id == rows.series_id).exists()
+    nameless = select(rows.series_id).where(~has_name).distinct()
+    for key in chain.from_iterable(streamed(connection, nameless)):
+        findings.add(schema.sample_rows.name, key, "is of no series")
 
 
 def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:

@@ -91,8 +91,12 @@ class Database:
         return cls(text, Path(text).resolve(), {})
 
     @contextmanager
-    def reading(self, time_limit_s: float | None = TIME_LIMIT_S) -> Iterator[Connection]:
+    def reading(
+        self, time_limit_s: float | None = TIME_LIMIT_S, *, any_version: bool = False
+    ) -> Iterator[Connection]:
         """Yields a connection that sees one snapshot and cannot write.
+
+        `any_version` is for a reader that also knows the tables before their migration.
 
         Raises:
             LedgerError: QUESTION_TOO_SLOW after the time limit, MIRROR_NOT_READY if there are no
@@ -103,9 +107,9 @@ class Database:
         with typed_errors(self.name), self._readers.connect() as connection, ExitStack() as stack:
             self._begin_snapshot(connection, time_limit_s, stack)
             if not connection.info.get("identified"):
-                if identify(connection, self.name) is None:
+                if identify(connection, self.name, any_version=any_version) is None:
                     raise LedgerError(Code.MIRROR_NOT_READY, f"{self.name} is still empty")
-                connection.info["identified"] = True
+                connection.info["identified"] = not any_version
             yield connection
 
     def _begin_snapshot(

@@ -68,8 +68,12 @@ def _decode_header(raw: bytes) -> BlockHeader:
         raise LedgerError(Code.DATABASE_DAMAGED, f"in blocks, {error.detail}") from None
 
 
-def identify(connection: Connection, database_name: str) -> str | None:
+def identify(
+    connection: Connection, database_name: str, *, any_version: bool = False
+) -> str | None:
     """Returns the chain id of a database that can be read, in hex; None if it has no tables.
+
+    With `any_version` it may still need a migration.
 
     Raises:
         LedgerError: DATABASE_FOREIGN, DATABASE_NEWER, DATABASE_OLDER or DATABASE_DAMAGED.
@@ -77,10 +81,12 @@ def identify(connection: Connection, database_name: str) -> str | None:
     label = read_label(connection, database_name)
     if label is None:
         return None
-    if not FORMAT.is_usable(label.version):
+    if not (any_version or FORMAT.is_usable(label.version)):
         detail = f"{database_name} is not migrated yet from version {label.version}"
         raise LedgerError(Code.DATABASE_OLDER, detail)
-    if missing := set(schema.metadata.tables).difference(inspect(connection).get_table_names()):
+    tables = schema.metadata.tables.values()
+    required = {each.name for each in tables if schema.is_in_version(each, label.version)}
+    if missing := required.difference(inspect(connection).get_table_names()):
         raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} lacks the table {min(missing)}")
     return label.chain_id
 

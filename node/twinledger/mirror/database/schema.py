@@ -339,16 +339,31 @@ Index(
     sqlite_where=changes.c.removed == true(),
     postgresql_where=changes.c.removed,
 )
-samples: Final = _table(
-    "samples",
+series_ids: Final = _table(
+    "series_ids",
     _key("twin_id"),
     _key("series"),
-    _key("time_us", BigInteger),
-    _key("version", BigInteger),  # the update that recorded it
-    _key("position", Integer),  # among that update's samples
-    *_value(),  # a double has only `number`, which is exact
-    _required("height", BigInteger),
+    _required("series_id", BigInteger),  # another mirror may give the series another one
+    _required("height", BigInteger),  # of its first row in `sample_rows`
+    Index("series_ids_by_id", "series_id", unique=True),
 )
+
+
+def _sample() -> tuple[Column[Any], ...]:
+    """Returns the columns of a sample after those of its series."""
+    return (
+        _key("time_us", BigInteger),
+        _key("version", BigInteger),  # the update that recorded it
+        _key("position", Integer),  # among that update's samples
+        *_value(),  # a double has only `number`, which is exact
+        _required("height", BigInteger),
+    )
+
+
+sample_rows: Final = _table("sample_rows", _key("series_id", BigInteger), *_sample())
+samples: Final = Table("samples", MetaData(), _key("twin_id"), _key("series"), *_sample())
+"""The view that joins the two. PostgreSQL sorts what it reads from it, so to read a series in order
+of time, ask `sample_rows`."""
 firings: Final = _table(
     "firings",
     _key("height", BigInteger),
@@ -379,4 +394,14 @@ STATE_TABLES: Final = (
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
 )
-HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples, firings, subtrees)
+HISTORY_TABLES: Final = (
+    *(blocks, transactions, updates, changes),
+    *(series_ids, sample_rows, firings, subtrees),
+)
+ADDED_IN: Final = {series_ids: 7, sample_rows: 7}
+"""The first version of each table that a database of release 1.0.0 lacks."""
+
+
+def is_in_version(table: Table, version: int) -> bool:
+    """Returns whether a database of some version has a table."""
+    return ADDED_IN.get(table, 0) <= version

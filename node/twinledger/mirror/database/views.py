@@ -2,6 +2,7 @@
 
 A time outside the years 1 to 9999 is NULL in a view. The tables keep it exactly.
 """
+# ruff: noqa: S608 - only constants of this module become part of a statement
 
 import re
 from typing import Final
@@ -13,24 +14,33 @@ from twinledger.twins.totals import CALENDAR_END_US
 _YEAR_1_S: Final = -62_135_596_800
 _EFFECTIVE: Final = "coalesce(observed_at_us, block_time_us)"
 _SOURCE: Final = "authors, TIME(block_time_us) AS block_time, height, transaction_id"
+_RETIRED: Final = "(SELECT retired FROM twins WHERE twins.twin_id = {})"
+"""No view calls it `retired`: that would be ambiguous in a query that joins the view to `twins`."""
 
 VIEWS: Final = {
+    "samples": """twin_id, series, time_us, version, position, type,
+        number, text, json, r.height FROM series_ids JOIN sample_rows r USING (series_id)""",
     "v_properties": f"""twin_id, model, owner, section, path, type, number, text, json,
-        TIME({_EFFECTIVE}) AS time, {_SOURCE} FROM properties JOIN twins USING (twin_id)""",
-    "v_relationships": f"""source_id, name, target_id, TIME({_EFFECTIVE}) AS time, {_SOURCE}
-        FROM relationships""",
+        TIME({_EFFECTIVE}) AS time, {_SOURCE}, retired AS twin_retired
+        FROM properties JOIN twins USING (twin_id)""",
+    "v_relationships": f"""source_id, name, target_id, TIME({_EFFECTIVE}) AS time, {_SOURCE},
+        {_RETIRED.format("source_id")} AS source_retired,
+        {_RETIRED.format("target_id")} AS target_retired FROM relationships""",
     "v_series": """twin_id, model, owner, name, count, TIME(earliest_us) AS earliest,
-        TIME(latest_us) AS latest, type, number, text, json, authors
+        TIME(latest_us) AS latest, type, number, text, json, authors, retired AS twin_retired
         FROM series JOIN twins USING (twin_id)""",
     # PostgreSQL refuses a quotient that underflows; 5e-324 is the least double.
-    "v_totals": """twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
+    "v_totals": f"""twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
         max, sum, CASE WHEN abs(sum) < numbers * CAST('5e-324' AS DOUBLE PRECISION) THEN 0.0
-        ELSE sum / nullif(numbers, 0) END AS mean FROM totals""",
-    "v_samples": """twin_id, series, TIME(time_us) AS time, time_us, number, text, json,
+        ELSE sum / nullif(numbers, 0) END AS mean,
+        {_RETIRED.format("totals.twin_id")} AS twin_retired FROM totals""",
+    "v_samples": f"""twin_id, series, TIME(time_us) AS time, time_us, number, text, json,
         (SELECT authors FROM updates u WHERE u.twin_id = s.twin_id AND u.version = s.version)
-        AS authors, version, height FROM samples s""",
+        AS authors, version, height, {_RETIRED.format("s.twin_id")} AS twin_retired
+        FROM samples s""",
     "v_changes": f"""twin_id, key, version, TIME(time_us) AS time, time_us, removed, type, number,
-        text, json, {_SOURCE} FROM changes""",
+        text, json, {_SOURCE}, {_RETIRED.format("changes.twin_id")} AS twin_retired
+        FROM changes""",
     "v_updates": f"""twin_id, version, kind, TIME({_EFFECTIVE}) AS time, u.authors,
         TIME(block_time_us) AS block_time, height, transaction_id
         FROM updates u JOIN transactions USING (height, transaction_index)""",

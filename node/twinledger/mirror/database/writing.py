@@ -26,6 +26,7 @@ from twinledger.mirror.database.history_rows import HistoryRows
 from twinledger.mirror.database.migrations import FORMAT
 from twinledger.mirror.database.position import Position, identify, read_label, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
+from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
 from twinledger.mirror.database.views import VIEWS, view_definition
@@ -201,8 +202,8 @@ class Writer:
         if label is not None and label.chain_id != self._chain_id.hex():
             detail = f"{name} has the chain id {excerpt(label.chain_id)}"
             raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, detail)
-        if label is not None and FORMAT.is_usable(label.version):
-            identify(connection, name)  # a damaged database stays as it is
+        if label is not None:
+            identify(connection, name, any_version=True)  # a damaged database stays as it is
         if self._database.path is not None:
             for setting in _SQLITE_SETTINGS:
                 connection.exec_driver_sql(f"PRAGMA {setting}").close()
@@ -310,7 +311,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     subtrees.grow(connection, position.next_height, position.next_height + len(blocks))
     bulk.insert(connection, schema.transactions, history.transactions)
     bulk.insert(connection, schema.updates, history.updates)
-    bulk.insert(connection, schema.samples, history.samples)
+    store_samples(connection, history.samples)
     bulk.insert(connection, schema.firings, history.firings)
     bulk.insert(connection, schema.changes, list(changes.rows.values()))
     has_state = position.height is not None or position.newest is None

@@ -22,6 +22,7 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import Allowance, View
 from twinledger.predictions import form, scoring
 from twinledger.predictions.form import (
@@ -42,7 +43,7 @@ EVENTS_MAX: Final = 200
 
 _KEY: Final = f"reported/{form.PROPERTY}"
 _CHANGES: Final = schema.changes.c
-_SAMPLES: Final = schema.samples.c
+_SAMPLES: Final = schema.sample_rows.c
 _ORDER: Final = (_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.position)
 
 
@@ -215,7 +216,7 @@ class _InputChecker:
             return InputCheck.UNCHECKED
         # The database does not filter, so that the samples that it passes over are charged too.
         query = select(_SAMPLES.time_us, _SAMPLES.number, _SAMPLES.height)
-        query = query.filter_by(twin_id=named.twin_id, series=named.series)
+        query = query.where(of_series(named.twin_id, named.series))
         query = query.where(_SAMPLES.time_us >= named.from_us, _SAMPLES.time_us < named.to_us)
         rows = self._view.rows(query.order_by(*_ORDER).limit(self._samples_left))
         self._samples_left -= len(rows)
@@ -235,7 +236,7 @@ def _reads(view: View, twin_id: str, series: str) -> bool:
 def _samples(view: View, twin_id: str, series: str) -> Select[Any]:
     """Returns the query for a series' samples, which finds none if they are hidden."""
     query = select(_SAMPLES.time_us, func.coalesce(_SAMPLES.number, 0.0), _SAMPLES.height)
-    query = query.where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == series)
+    query = query.where(of_series(twin_id, series))
     return query.where(_SAMPLES.height <= view.height if _reads(view, twin_id, series) else false())
 
 

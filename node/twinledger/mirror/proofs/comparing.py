@@ -25,6 +25,7 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, TwinDetail, is_series
+from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
@@ -40,7 +41,7 @@ DIFFERENCES: Final = Counter(
 
 _logger: Final = logging.getLogger(__name__)
 _TRANSACTIONS: Final = schema.transactions.c
-_SAMPLES: Final = schema.samples.c
+_SAMPLES: Final = schema.sample_rows.c
 _CHANGES: Final = schema.changes.c
 _SUM_TOLERANCE: Final = 1e-6
 """Sums of doubles depend on their order. This part of the largest possible sum is tolerated."""
@@ -186,10 +187,10 @@ def changed_leaf(change: Row[Any]) -> Leaf | None:
     return Leaf(encode(_value_in(change, change.key)), values.origin_of(change))
 
 
-def require_sample(row: Row[Any], series: Leaf) -> None:
+def require_sample(row: Row[Any], series: Leaf, subject: str) -> None:
     """Compares the last row of `samples` with its series."""
     agrees = same(values.sample_of(row.number, row.json), series.decoded)
-    require_equal(True, agrees, f"the last sample of {row.series} of {row.twin_id}")
+    require_equal(True, agrees, f"the last sample of {subject}")
 
 
 def _value_in(row: Row[Any], key: str) -> CanonicalValue:
@@ -202,7 +203,7 @@ def _value_in(row: Row[Any], key: str) -> CanonicalValue:
 def version_of(view: View, twin_id: str, key: str) -> int | None:
     """Returns the version that wrote a key's current value; None if the mirror does not know."""
     if is_series(key):
-        samples = select(_SAMPLES.version).filter_by(twin_id=twin_id, series=key.partition("/")[2])
+        samples = select(_SAMPLES.version).where(of_series(twin_id, key.partition("/")[2]))
         last = view.row(samples.order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc()).limit(1))
         return None if last is None else last.version
     changes = select(schema.changes).filter_by(twin_id=twin_id, key=key)
@@ -259,8 +260,8 @@ def require_derived(view: View, update: TwinUpdate) -> None:
     for series, samples in recorded(update).items():
         samples.sort(key=lambda sample: sample[0])
         rows = view.rows(
-            select(schema.samples)
-            .filter_by(twin_id=update.twin_id, series=series, version=update.version)
+            select(schema.sample_rows)
+            .where(of_series(update.twin_id, series), _SAMPLES.version == update.version)
             .where(_SAMPLES.time_us.between(samples[0][0], samples[-1][0]))
             .order_by(_SAMPLES.time_us, _SAMPLES.position)
         )
@@ -305,7 +306,7 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
         number = _SAMPLES.number
         samples = (
             select(func.count(), *(f(number) for f in (func.count, func.sum, func.min, func.max)))
-            .where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == series)
+            .where(of_series(twin_id, series))
             .where(_SAMPLES.time_us >= whole.from_us, _SAMPLES.time_us < whole.to_us)
         )
         _require_figures(whole, view.rows(samples)[0], subject)

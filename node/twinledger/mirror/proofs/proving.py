@@ -28,6 +28,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
 from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import (
@@ -248,8 +249,8 @@ def _sample(
     view: View, twin_id: str, key: str, version: int, time_us: int | None, with_author: bool
 ) -> list[_Attempt]:
     """Returns the attempts to prove a sample that a version recorded."""
-    table, series = schema.samples.c, key.partition("/")[2]
-    query = select(schema.samples).filter_by(twin_id=twin_id, series=series, version=version)
+    table, series = schema.sample_rows.c, key.partition("/")[2]
+    query = select(schema.sample_rows).where(of_series(twin_id, series), table.version == version)
     if time_us is not None:
         query = query.where(table.time_us == max(-1, min(time_us, INT_MAX)))
     rows = view.rows(query.order_by(table.time_us.desc()).limit(2))
@@ -260,7 +261,7 @@ def _sample(
     is_newest = len(rows) == 1 and version == comparing.version_of(view, twin_id, key)
     if not (is_newest and leaf and leaf.span and leaf.span[-1] == rows[0].time_us):
         return _update(view, twin_id, version)
-    comparing.require_sample(rows[0], leaf)
+    comparing.require_sample(rows[0], leaf, f"{series} of {twin_id}")
     state = [_leaf(view, _rights(view), twin_id, key, view.height, leaf)]
     signed = _if_permitted(view, twin_id, version)
     return signed + state if with_author else state + signed

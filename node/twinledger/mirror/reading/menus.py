@@ -10,7 +10,7 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import FromClause, Select, func, select
+from sqlalchemy import FromClause, Select, func, select, true
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
@@ -22,6 +22,7 @@ from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import Models, link_key
+from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
@@ -161,17 +162,16 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
     latest_us = chain.block(view, view.height).time_us + DAY_US
     links, changes, samples = (
         alias(table, "outer_times")
-        for table in (schema.relationships, schema.changes, schema.samples)
+        for table in (schema.relationships, schema.changes, schema.sample_rows)
     )
     (properties, property_key), (series, series_key) = _holders()
-    for twin_id, key, log, same_part in (
-        (properties.c.twin_id, property_key, changes, changes.c.key == property_key),
-        (links.c.source_id, link_key(links), changes, changes.c.key == link_key(links)),
-        (series.c.twin_id, series_key, samples, samples.c.series == series.c.name),
+    for twin_id, key, log in (
+        (properties.c.twin_id, property_key, Rows(changes, changes.c.key == property_key)),
+        (links.c.source_id, link_key(links), Rows(changes, changes.c.key == link_key(links))),
+        (series.c.twin_id, series_key, Rows(samples, true(), series.c.name)),
     ):
-        time_us = log.c.time_us
-        times = select(time_us).where(log.c.twin_id == twin_id, same_part)
-        times = times.where(time_us.between(_EARLIEST_US, latest_us)).limit(1).correlate_except(log)
+        time_us = log.table.c.time_us
+        times = log.of(twin_id, time_us).where(time_us.between(_EARLIEST_US, latest_us)).limit(1)
         ends = [times.order_by(time_us).offset(skipped) for skipped in range(_STRAY_TIMES_MAX + 1)]
         ends.append(times.order_by(time_us.desc()))
         query = select(twin_id, *(end.scalar_subquery() for end in ends))

@@ -10,7 +10,7 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import large_values
-from twinledger.mirror.reading.sql.lookups import clamped
+from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
 from twinledger.twins.rules.deciding import entry_at, leaf_keys, time_of_cause
@@ -25,7 +25,7 @@ UNKNOWN: Final = _Unknown.UNKNOWN
 """Stands for a value that is too large for the question, or that only a pruned block has."""
 
 _CHANGES: Final = schema.changes.c
-_SAMPLES: Final = schema.samples.c
+_SAMPLES: Final = schema.sample_rows.c
 _UPDATES: Final = schema.updates.c
 CHANGE_COLUMNS: Final = (
     *(_CHANGES.key, _CHANGES.version, _CHANGES.time_us, _CHANGES.removed),
@@ -102,7 +102,7 @@ def value_at(
             return PastValue(value, row.version, row.time_us)
     elif row := view.row(
         select(_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.number, _SAMPLES.json)
-        .where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == key.removeprefix(SERIES_PREFIX))
+        .where(of_series(twin_id, key.removeprefix(SERIES_PREFIX)))
         .where(_SAMPLES.version <= version)
         .where(_SAMPLES.time_us <= clamped(block_time_us + SAMPLE_LEAD_US_MAX))
         .order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc(), _SAMPLES.position.desc())

@@ -179,6 +179,7 @@ def forged(rig: Rig) -> int:
 
 
 TWIN = "twin_id = 'p-forged'"
+SERIES = f"series_id IN (SELECT series_id FROM series_ids WHERE {TWIN})"
 FLOW = f"{TWIN} AND key = 'reported/flow'"
 TOTALS = "/twins/p-forged/totals/flow?from=2025-01-01&to=2025-01-02&"
 
@@ -190,11 +191,11 @@ TOTALS = "/twins/p-forged/totals/flow?from=2025-01-01&to=2025-01-02&"
         ("/twins/p-forged/values/flow?", "properties", "number", 3, TWIN),
         ("/twins/p-forged/values/flow?", "properties", "authors", "utility/other", TWIN),
         ("/twins/p-forged/values/flow?at={}&", "changes", "json", "3", f"{FLOW} AND version = 1"),
-        ("/twins/p-forged/values/telemetry/flow?", "samples", "number", 6, TWIN),
-        ("/twins/p-forged/history/2?", "samples", "number", 6, TWIN),
+        ("/twins/p-forged/values/telemetry/flow?", "sample_rows", "number", 6, SERIES),
+        ("/twins/p-forged/history/2?", "sample_rows", "number", 6, SERIES),
         ("/twins/p-forged/history/3?", "updates", "authors", "a/b", f"{TWIN} AND version = 3"),
         ("/twins/p-forged?at={}&", "changes", "json", "3", f"{FLOW} AND version = 1"),
-        (TOTALS, "samples", "number", 6, TWIN),
+        (TOTALS, "sample_rows", "number", 6, SERIES),
         (TOTALS, "totals", "sum", 6, f"{TWIN} AND period = 'hour'"),
         ("/blocks/{}?", "transactions", "authors", "a/b", "height = {}"),
         ("/blocks/{}?", "blocks", "time_us", 1, "height = {}"),

@@ -74,9 +74,11 @@ TAMPERED = {
         "pump reported/starts 7",
     ),
     "samples": (
-        "UPDATE samples SET number = 1.25 WHERE number = 1.5",
+        "UPDATE sample_rows SET number = 1.25 WHERE number = 1.5",
         "pump flow 1795305599999998 5 0",
     ),
+    "series_ids": ("UPDATE series_ids SET height = 0 WHERE series = 'flow'", "pump flow"),
+    "sample_rows": ("INSERT INTO sample_rows VALUES (9, 0, 1, 0, NULL, 1, NULL, NULL, 1)", "9"),
     "subtrees": ("INSERT INTO subtrees VALUES (1, 0, :identity, 255)", "1 0"),
     "records": ("DELETE FROM records WHERE key = :relationship", "twin/pump"),
 }
@@ -125,7 +127,7 @@ def test_a_sound_database_has_no_findings(filled, monkeypatch):
 
 
 def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
-    assert set(TAMPERED) == set(schema.metadata.tables)
+    assert set(TAMPERED) == {*schema.metadata.tables, "samples"}
     for statement, _ in TAMPERED.values():
         tamper(shared[0], statement)
     report = check(filled)
@@ -162,7 +164,7 @@ def test_samples_are_compared_with_the_totals_of_every_hour_that_is_complete(sha
     assert check(database).height is None
     writer.replace_state(story().height, story().states[-1])
     assert not check(database).findings  # two of the three samples of flow were pruned
-    tamper(url, """UPDATE samples SET json = '"hand"' WHERE series = 'mode'""")
+    tamper(url, """UPDATE sample_rows SET json = '"hand"' WHERE type = 'text'""")
     problems = {finding.key: finding.problem for finding in check(database).findings}
     assert "digest" in problems["pump mode 1795305600000000"]
 

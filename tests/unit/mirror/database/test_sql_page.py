@@ -33,7 +33,7 @@ def columns(section):
 def test_the_page_has_every_table_with_its_columns_and_its_key():
     assert {name: columns(name) for name in SECTIONS if name.islower()} == {
         name: [(column.name, column.primary_key) for column in table.columns]
-        for name, table in schema.metadata.tables.items()
+        for name, table in {**schema.metadata.tables, "samples": schema.samples}.items()
     }
     assert f"| `schema_version` | {FORMAT.version}." in PAGE
 
@@ -41,15 +41,15 @@ def test_the_page_has_every_table_with_its_columns_and_its_key():
 def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(filled):
     listed = [re.findall(r"`(\w+)`", line) for line in SECTIONS["Views"].splitlines()]
     views = {names[0]: names[1:] for names in listed if names and names[0].startswith("v_")}
-    assert views.keys() == VIEWS.keys()
+    assert views.keys() == VIEWS.keys() - {"samples"}
     with filled.reading(None) as connection:
         for view, names in views.items():
             result = connection.exec_driver_sql(f"SELECT * FROM {view}")
             assert (list(result.keys()), bool(result.all())) == (names, True), view
     answers = [rows(filled, query) for query in examples("Questions", "sql")]
     assert all(answers)
-    assert answers[4] == [("tank", "dtmi:utility:Tank;1", "utility")]
-    assert ("reported/starts", "6") in answers[3]
+    assert answers[5] == [("tank", "dtmi:utility:Tank;1", "utility")]
+    assert ("reported/starts", "6") in answers[4]
 
 
 @pytest.mark.full
@@ -65,7 +65,7 @@ def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres)
     with psycopg.connect(url.replace("//mirror:", "//dashboard:")) as dashboard:
         assert sorted(row[1] for row in dashboard.execute(series)) == [1.5, 2.5]
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
-            dashboard.execute("DELETE FROM samples")
+            dashboard.execute("DELETE FROM sample_rows")
 
 
 def test_the_program_for_pandas_runs_beside_the_writer(tmp_path, monkeypatch, capsys):

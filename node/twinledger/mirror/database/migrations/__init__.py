@@ -2,7 +2,7 @@
 
 A mirror may hold blocks that every node has pruned, so a migration never empties a history table.
 It spells out its statements, because `schema` and `views` move on. It leaves alone the tables,
-views, indexes and grants that users have added.
+views, indexes and grants that users have added, or keeps them with `additions`.
 """
 
 from typing import Final
@@ -10,7 +10,7 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Format
-from twinledger.mirror.database.migrations import v6
+from twinledger.mirror.database.migrations import v6, v7
 
-FORMAT: Final = Format[Connection](oldest=5, migrations=(v6.MIGRATION,))
+FORMAT: Final = Format[Connection](oldest=5, migrations=(v6.MIGRATION, v7.MIGRATION))
 """Add a migration with every change of `schema` or `views`."""

@@ -26,7 +26,7 @@ def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, V
     if moment.from_history and not is_series(key):
         readable = rights.reads(moment.view, twin.c.twin_id, key)
         return dict(past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable))
-    table, of_key = Rows.current(key)
+    table, of_key, _ = Rows.current(key)
     where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
     fetch = last_samples if is_series(key) else current_properties
     return dict(fetch(moment, table, where))

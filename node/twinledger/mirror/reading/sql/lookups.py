@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Self, TypeAlias
 
-from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select
+from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select, true
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
@@ -26,11 +26,25 @@ def clamped(time_us: int) -> int:
     return max(INT_MIN, min(time_us, INT_MAX))
 
 
+def of_series(twin_id: Sql | str, name: Sql | str, table: FromClause = schema.sample_rows) -> Sql:
+    """Returns the condition that a row of `sample_rows` is of one series.
+
+    Unlike a join, it lets PostgreSQL see that the rows come in order of time.
+    """
+    ids = alias(schema.series_ids, "of_series")
+    query = select(ids.c.series_id).where(ids.c.twin_id == twin_id, ids.c.series == name)
+    return table.c.series_id == query.correlate_except(ids).scalar_subquery()
+
+
 class Rows(NamedTuple):
-    """An alias of a table, and the condition that leaves the rows of one key."""
+    """An alias of a table, and the condition that leaves the rows of one key.
+
+    `sample_rows` has no names, so its key is in `series`, and only `of` and `named` use it.
+    """
 
     table: FromClause
     where: Sql
+    series: Sql | str | None = None
 
     @classmethod
     def current(cls, key: str, role: str = "current") -> Self:
@@ -45,14 +59,17 @@ class Rows(NamedTuple):
     @classmethod
     def logged(cls, view: View, key: str) -> Self:
         """Returns every value that twins had at a property or series, up to the view's height."""
+        series = None
+        where: Sql = true()
         if is_series(key):
-            table = alias(schema.samples, "logged")
-            where = table.c.series == key.removeprefix(SERIES_PREFIX)
+            table, series = alias(schema.sample_rows, "logged"), key.removeprefix(SERIES_PREFIX)
         else:
             table = alias(schema.changes, "logged")
             is_new = or_(table.c.copied_at_height.is_(None), original_version(table).is_(None))
             where = and_(table.c.key == key, table.c.json.is_not(None), is_new)
-        return cls(table, and_(where, table.c.height <= view.height) if view.is_past else where)
+        if view.is_past:
+            where = and_(where, table.c.height <= view.height)
+        return cls(table, where, series)
 
     def order(self) -> list[Sql]:
         """Returns the columns that order a twin's logged values."""
@@ -61,7 +78,18 @@ class Rows(NamedTuple):
     def of(self, twin_id: Sql | str, *columns: Sql) -> Select[Any]:
         """Returns a query for one twin's rows."""
         query = select(*columns).select_from(self.table).correlate_except(self.table)
-        return query.where(self.table.c.twin_id == twin_id, self.where)
+        if self.series is None:
+            return query.where(self.table.c.twin_id == twin_id, self.where)
+        return query.where(of_series(twin_id, self.series, self.table), self.where)
+
+    def named(self) -> tuple[Sql, Sql]:
+        """Returns the twin's id and the whole condition, for a query over many twins."""
+        if self.series is None:
+            return self.table.c.twin_id, self.where
+        ids = alias(schema.series_ids, "named").c
+        return ids.twin_id, and_(
+            ids.series == self.series, ids.series_id == self.table.c.series_id, self.where
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,8 +155,8 @@ class Moment:
 
         It is as it was signed, so it can be an int where the series' record had the equal double.
         """
-        sample = alias(schema.samples, "sample")
-        rows = Rows(sample, and_(sample.c.series == name, sample.c.height <= self.view.height))
+        sample = alias(schema.sample_rows, "sample")
+        rows = Rows(sample, sample.c.height <= self.view.height, name)
         query = rows.of(twin_id, pick(sample))
         if self.time_us is not None:
             query = query.where(sample.c.time_us <= self.time_us)

@@ -174,7 +174,7 @@ class Selection:
         return self.moment.value(twin_id, keys, partial(_verdict, condition)) == 1
 
     def _in_use(self, key: str) -> bool:
-        table, where = Rows.current(key)
+        table, where, _ = Rows.current(key)
         query = select(table.c.twin_id).where(where).order_by(table.c.number).limit(1)
         return self.view.row(query) is not None
 

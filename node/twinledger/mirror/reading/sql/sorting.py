@@ -122,7 +122,7 @@ class _Search:
             return
         own = [each for each in selection.where.conditions if each.path == path]
         for index, name in enumerate(keys):
-            table, where = Rows.current(name)
+            table, where, _ = Rows.current(name)
             twin_id = table.c.twin_id
             yield select(stage.pick(table), twin_id).where(
                 where,

@@ -1,0 +1,43 @@
+"""Sets a mirror's database back to an earlier version, as far as its migrations can tell.
+
+`tests/integration/releases` migrates what a release really wrote.
+"""
+
+import sqlite3
+from contextlib import closing
+from typing import Any
+
+import psycopg
+from sqlalchemy import create_mock_engine
+from sqlalchemy.schema import CreateTable
+
+from tests.unit.mirror.database.story import execute
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.views import VIEWS, view_definition
+
+
+def ask(url: str, query: str) -> list[Any]:
+    connect: Any = sqlite3.connect if url.startswith("sqlite") else psycopg.connect
+    with closing(connect(url.removeprefix("sqlite:///"))) as connection:
+        return list(connection.execute(query))
+
+
+def downgrade(url: str, version: int) -> None:
+    is_sqlite = url.startswith("sqlite")
+    dialect = create_mock_engine("sqlite://" if is_sqlite else "postgresql://", print).dialect
+    views = {name: VIEWS[name] for name in ("v_samples", "v_totals")}
+    without_mark = {
+        name: query[: query.rindex("(SELECT retired")].rstrip(", \n") + query.split("_retired")[-1]
+        for name, query in views.items()
+    }
+    for statement in (
+        "CREATE TABLE kept AS SELECT * FROM samples",
+        *(f"DROP VIEW {name}" for name in (*views, "samples")),
+        *(f"DROP TABLE {table.name}" for table in schema.ADDED_IN),
+        str(CreateTable(schema.samples).compile(dialect=dialect)) + "WITHOUT ROWID" * is_sqlite,
+        "INSERT INTO samples SELECT * FROM kept",
+        "DROP TABLE kept",
+        *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in without_mark.items()),
+        f"UPDATE mirror SET schema_version = {version}",
+    ):
+        execute(url, statement)
