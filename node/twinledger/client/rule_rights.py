@@ -134,7 +134,7 @@ async def missing_rights(
     for twin_id, path, permission in wanted:
         if twin_id not in accesses:
             policy = await policy_of(twin_id)
-            accesses[twin_id] = policy and access_of(policy, now_us)
+            accesses[twin_id] = access_of(policy, now_us) if policy else None
         if access := accesses[twin_id]:
             allowed = access.decide(caller, permission, path).allowed
             if not allowed or any(access.sign_offs(permission, path)):

@@ -217,7 +217,8 @@ def test_the_advice_for_times_works_for_each_stored_form(advised, later, earlier
     assert (checked.problems, checked.pitfalls) == ((), ())
     condition = read_expression(checked.definition.require)
     for value, expected in ((later, True), (earlier, False)):
-        assert evaluate(condition, lambda _, v=value: v, 2 * 10**15, Meter(1000)) is expected
+        values = dict.fromkeys(condition.paths, value)
+        assert evaluate(condition, values.get, 2 * 10**15, Meter(1000)) is expected
 
 
 def test_a_rule_names_the_subtypes_and_later_versions_that_have_no_copy_of_it():

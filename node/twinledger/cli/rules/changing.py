@@ -156,8 +156,8 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
 
     record, receipt, warnings = connection.run_up_to_date(work)
     if wants_json():
-        facts = {"id": record.id, "text": record.text, "receipt": receipt, "warnings": []}
-        print_json(facts | warnings_json(warnings))
+        facts = {"id": record.id, "text": record.text, "receipt": receipt}
+        print_json({**facts, "warnings": [], **warnings_json(warnings)})
         return
     print_text_and_needs(record)
     click.echo()

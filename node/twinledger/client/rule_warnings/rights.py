@@ -69,7 +69,7 @@ def _changed(policy: TwinPolicy, twin_id: str, operations: Iterable[Operation]) 
             entry = read_rule(each.put_access_rule.rule, WIDEST_LIMITS)
             policy = replace(policy, rules=(*policy.rules, entry))
         elif (drop := each.delete_access_rule).twin_id == twin_id:
-            key = (drop.path, drop.subject, drop.effect)
+            key = (drop.path, drop.subject, int(drop.effect))
             kept = [e for e in policy.rules if (e.path, e.subject.text, e.effect) != key]
             policy = replace(policy, rules=tuple(kept))
         elif each.put_sign_off.twin_id == twin_id:
