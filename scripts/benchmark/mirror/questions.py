@@ -8,11 +8,13 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import groupby, islice
 from typing import Final
+from zoneinfo import ZoneInfo
 
 from sqlalchemy import Connection, Table, update
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import Role
@@ -20,12 +22,14 @@ from twinledger.mirror.database import bulk, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.series_ids import store_samples
+from twinledger.mirror.database.typed_values import typed_rows
 from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.reading import samples, twins
+from twinledger.mirror.reading import plots, twins
 from twinledger.mirror.reading.filters import parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
+from twinledger.twins.totals import PeriodRecord, TotalsKey, periods_at
 
 from .parts import Figure, Setting
 
@@ -44,6 +48,8 @@ LISTS: Final = (
     ("pressure>5", "-pressure"),
     ("model=pump", "-pressure"),
     ("status=broken", "pressure"),
+    ("service/due<2024-11-01T08:00+02:00", "service/due"),
+    ("service/crews.in=Süd,West", "id"),
 )
 """Filters and orders. Pressures lie between 0 and 10; only the last tenth are pumps, with flows."""
 
@@ -51,6 +57,8 @@ _HEIGHT: Final = 2
 _START_US: Final = 20_000 * DAY_US
 _ORIGIN: Final = ("city/gateway", None, _START_US, 1, 0, "00" * 32)
 _SERIES: Final = {"year": 365 * DAY_US, "burst": 3 * HOUR_US}
+_ZONE: Final = ZoneInfo("Asia/Kolkata")
+"""The dearest kind of zone for a chart: its days begin within an hour of the ledger's totals."""
 _BROKEN: Final = 0.001
 _TRIES: Final = 5
 
@@ -70,9 +78,9 @@ def measure(setting: Setting) -> Iterator[Figure]:
         yield Figure("pressure>5 at an earlier height", earlier, "ms")
         yield Figure("pressure>5 for an operator", median_ms(database, page, OPERATOR), "ms")
         search = partial(twins.page, where=parse_search("nothing"))
-        yield Figure("a part of an id that no twin has", median_ms(database, search), "ms")
+        yield Figure("a search for a word that no twin has", median_ms(database, search), "ms")
         for series in _SERIES:
-            chart = partial(samples.chart, twin_id=_twin(0, size).twin_id, path=series)
+            chart = partial(plots.plot, twin_id=_twin(0, size).twin_id, path=series, zone=_ZONE)
             name = f"a chart of {size:,} samples of a {series}"
             yield Figure(name, median_ms(database, chart), "ms", "under 1,000 ms")
     finally:
@@ -108,12 +116,13 @@ def fill(database: Database, size: int) -> None:
             ((t.twin_id, t.model, t.owner, 1, False, None) for t in every()),
         )
         _insert(connection, schema.properties, _properties(every()))
+        _insert(connection, schema.typed_values, _typed_values(every()))
         for name, length_us in _SERIES.items():
             _fill_series(connection, (_twin(0, size).twin_id, name), length_us, size)
         connection.commit()
         if not is_sqlite(connection):  # as its autovacuum would have done by now
             connection.execution_options(isolation_level="AUTOCOMMIT")
-            for table in (schema.twins, schema.properties, schema.sample_rows, schema.totals):
+            for table in (*schema.STATE_TABLES, schema.sample_rows):
                 connection.exec_driver_sql(f"VACUUM ANALYZE {table.name}")
 
 
@@ -140,13 +149,26 @@ def _twin(number: int, size: int) -> TwinRecord:
     return TwinRecord(twin_id, model, owner, 1, bytes(32), False, None, 2, bytes(32), 1)
 
 
-def _properties(every: Iterable[TwinRecord]) -> Iterator[Values]:
+def _values(every: Iterable[TwinRecord]) -> Iterator[tuple[str, str, CanonicalValue]]:
     chance = random.Random(17).random  # noqa: S311 - no secret
     for twin in every:
-        held: dict[str, float | str] = {"flow": 10 * chance()} if twin.model == "pump" else {}
+        held: dict[str, CanonicalValue] = {"flow": 10 * chance()} if twin.model == "pump" else {}
         held |= {"pressure": 10 * chance(), "status": "broken" if chance() < _BROKEN else "ok"}
-        for path, value in held.items():
-            yield twin.twin_id, "reported", path, *values.columns(value), *_ORIGIN
+        if twin.model == "pump":
+            due = Timestamp(_START_US + int(chance() * 365 * DAY_US))
+            held["service"] = {"due": due, "crews": ["Süd" if chance() < _BROKEN else "Nord"]}
+        yield from ((twin.twin_id, path, value) for path, value in held.items())
+
+
+def _properties(every: Iterable[TwinRecord]) -> Iterator[Values]:
+    for twin_id, path, value in _values(every):
+        yield twin_id, "reported", path, *values.columns(value), *_ORIGIN
+
+
+def _typed_values(every: Iterable[TwinRecord]) -> Iterator[Values]:
+    for twin_id, path, value in _values(every):
+        key = f"reported/{path}"
+        yield from ((twin_id, key, *row) for row in typed_rows(key, value))
 
 
 def _fill_series(connection: Connection, key: tuple[str, str], length_us: int, size: int) -> None:
@@ -154,13 +176,19 @@ def _fill_series(connection: Connection, key: tuple[str, str], length_us: int, s
     store_samples(connection, [(*key, us, 1, 0, *values.sample_columns(n), 1) for us, n in pairs])
     last = (*key, size, _START_US, pairs[-1][0], *values.columns(pairs[-1][1]), *_ORIGIN)
     _insert(connection, schema.series, [last])
-    for period, period_us in (("hour", HOUR_US), ("day", DAY_US)):
-        totals = []
+    for period, period_us, level in (("hour", HOUR_US, 2), ("day", DAY_US, 1)):
+        totals, records = [], []
         for start, group in groupby(pairs, partial(_period_start, period_us)):
             numbers = [number for _, number in group]
             figures = len(numbers), len(numbers), min(numbers), max(numbers), sum(numbers)
             totals.append((*key, period, start, *figures))
+            name = TotalsKey(TwinId(key[0]), key[1], periods_at(start)[level])
+            digest = bytes(32 if period == "hour" else 0)
+            records.append(
+                (name.encode(), PeriodRecord(bytes(16), *figures, 1, 1, digest).encode())
+            )
         _insert(connection, schema.totals, totals)
+        _insert(connection, schema.records, records)
 
 
 def _period_start(period_us: int, sample: tuple[int, float]) -> int:

@@ -134,10 +134,17 @@ CONNECTORS: dict[Code, Entry] = {
         "Check the device's clock. Its readings are recorded with the times that it gives them.",
         STATE,
     ),
+    Code.TIME_DOUBTFUL: Entry(
+        "A reading was recorded, though its time is late, repeated or in 1970",
+        "Check the device's clock, and that only one connector sends its readings. Record values "
+        "that may arrive late as a series.",
+        STATE,
+    ),
     Code.UNIT_MISMATCH: Entry(
-        "The reading cannot be converted to the unit of the twin's model",
-        "Correct the device's unit, or the connector's. If the model is wrong, migrate the twin "
-        "and retry the rejected readings.",
+        "A value cannot be converted to the unit that is needed",
+        "In a question, choose twins or a period with one kind of unit. For a reading, correct the "
+        "device's unit, or the connector's; if the model is wrong, migrate the twin and retry the "
+        "rejected readings.",
         INVALID,
     ),
     Code.BROKER_LIMITED: Entry(

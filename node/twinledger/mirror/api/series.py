@@ -1,12 +1,25 @@
 """Routes for values over time: samples, buckets, totals and rankings."""
 
+from dataclasses import replace
+from datetime import UTC, tzinfo
 from operator import attrgetter
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
+from twinledger.client.local_time import (
+    Steps,
+    check_hours,
+    iso_time,
+    local_microseconds,
+    local_text,
+    offset_us,
+    zone_name,
+    zone_named,
+)
 from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.api.answering import ProofOptions, describe
 from twinledger.mirror.api.asking import (
     FILTERS,
@@ -21,13 +34,13 @@ from twinledger.mirror.api.asking import (
 from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving
-from twinledger.mirror.reading import ranking, samples
+from twinledger.mirror.reading import filters, ranking, samples, totals, units
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic
-from twinledger.mirror.reading.samples import SeriesTotals
+from twinledger.mirror.reading.totals import SeriesTotals
 from twinledger.proofs.checking.totals import totals_in
-from twinledger.twins.range_totals import combined
+from twinledger.twins.range_totals import check_range, combined
 
 router: Final = APIRouter(tags=["Series"])
 
@@ -35,6 +48,10 @@ _SAMPLE_COLUMNS: Final = (
     *time_columns("time", attrgetter("time_us")),
     *fields(value=Kind.VALUE, version=Kind.INTEGER),
     Column("authors", Kind.TEXT, lambda sample: " ".join(sample.authors)),
+)
+_MARK_COLUMNS: Final = (
+    *time_columns("recorded", attrgetter("recorded_us")),
+    *fields(late=Kind.BOOLEAN, out_of_order=Kind.BOOLEAN, repeated=Kind.BOOLEAN, unit=Kind.TEXT),
 )
 _FIGURES: Final = fields(
     count=Kind.INTEGER, min=Kind.DOUBLE, max=Kind.DOUBLE, sum=Kind.DOUBLE, mean=Kind.DOUBLE
@@ -45,6 +62,67 @@ _RANKING_COLUMNS: Final = (
     *_FIGURES,
     Column("authors", Kind.TEXT, lambda twin: " ".join(twin.reporters.authors)),
 )
+_INCREASE: Final = fields(increase=Kind.DOUBLE)
+
+Zone = Annotated[
+    str | None,
+    Query(
+        description="A time zone, such as `Europe/Berlin` or `+05:30`. Buckets follow its clocks,"
+        " and `from` and `to` are read in it unless they have a zone."
+    ),
+]
+Unit = Annotated[
+    str | None,
+    Query(description="Convert the figures to this unit of DTDL, such as `kilowatt` or `kW`."),
+]
+AllColumns = Annotated[
+    bool, Query(description="Add to a file the columns that it leaves out by default.")
+]
+
+
+def _zone(tz: str | None) -> tzinfo:
+    return UTC if tz is None else zone_named(tz)
+
+
+def _time(name: str, text: str | None, zone: tzinfo) -> int | None:
+    time_us, written = time_of(name, text), iso_time(text or "")
+    return time_us if written is None else local_microseconds(written, zone)
+
+
+def _period(start: str | None, to: str | None, zone: tzinfo) -> dict[str, int | None]:
+    from_us, to_us = _time("from", start, zone), _time("to", to, zone)
+    if from_us is not None and to_us is not None and from_us > to_us:
+        raise LedgerError(Code.BAD_REQUEST, "from is later than to")
+    return {"from_us": from_us, "to_us": to_us}
+
+
+def _steps(every: str, tz: str | None, *bounds: str | None) -> tuple[Steps, tuple[str, ...]]:
+    """Returns the buckets that were asked for, and warnings.
+
+    Without `tz` they are of UTC. But days between local midnights can only mean local days.
+    """
+    steps = Steps.parse(every, _zone(tz))
+    times = [time for each in bounds if (time := iso_time(each or ""))]
+    zones = {time.tzinfo or UTC for time in times}
+    starts = [local_microseconds(time, UTC) for time in times]
+    others = (Steps.parse(every, zone).around(0) for zone in zones)
+    if tz or all(steps.around(us)[0] == us for us in starts) or {*others} == {steps.around(0)}:
+        return steps, ()
+    advice = "name the zone, as in tz=Europe/Berlin or tz=UTC"
+    if steps.length_us % DAY_US or any(time.time() != time.min.time() for time in times):
+        return steps, (f"The buckets are those of UTC, not of the offset in from or to; {advice}.",)
+    if len(zones) > 1:
+        raise LedgerError(Code.BAD_REQUEST, f"from and to are midnights at two offsets; {advice}")
+    (zone,) = zones
+    warning = f"Days begin at midnight at {zone_name(zone)}. To follow summer time, {advice}."
+    return replace(steps, zone=zone), (warning,)
+
+
+def _local_time(tz: str | None, field: str) -> tuple[Column, ...]:
+    """Returns the column with a time as a zone's clocks show it, if a zone was named."""
+    zone = _zone(tz)
+    column = Column("local_time", Kind.TEXT, lambda item: local_text(getattr(item, field), zone))
+    return () if tz is None else (column,)
 
 
 @router.get("/twins/{twin}/samples/{path:path}", **describe(Page[Sample] | Chart, files=True))
@@ -58,22 +136,41 @@ async def list_samples(
     every: Annotated[
         str | None,
         Query(
-            description="Send count, min, max, sum and mean for buckets of this length instead,"
-            " such as `30s`, `5m`, `1h` or `1d`. They come in one answer, without pages."
+            description="Send count, min, max, sum, mean, first and last for buckets of this length"
+            " instead, such as `30s`, `5m`, `1h`, `1d`, `1w`, `1mo` or `1y`. They come in one"
+            " answer, without pages."
         ),
     ] = None,
+    tz: Zone = None,
+    to_unit: Unit = None,
+    all_columns: AllColumns = False,
+    increase: Annotated[
+        bool, Query(description="Add how much a counter rose in each bucket. A fall is a reset.")
+    ] = False,
     at: At = None,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
-    period, stem = {"from_us": time_of("from", start), "to_us": time_of("to", to)}, f"{twin}-{path}"
+    zone = _zone(tz)
+    period, stem = _period(start, to, zone), f"{twin}-{path}"
     if every is None:
-        columns = _SAMPLE_COLUMNS
+        if to_unit is not None or increase:
+            raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
+        marks = _MARK_COLUMNS if all_columns else ()
+        columns = (*_SAMPLE_COLUMNS, *marks, *_local_time(tz, "time_us"))
         return await options.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
     if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
-    every_us = samples.parse_every(every)
-    chart = await asker.ask(samples.chart, twin, path, at=at, every_us=every_us, **period)
-    return await whole_answer(options.form, chart, stem, _BUCKET_COLUMNS, chart.buckets)
+    steps, warnings = _steps(every, tz, start, to)
+    wanted = {"steps": steps, "unit": units.parse_unit(to_unit), "increase": increase}
+    chart = await asker.ask(samples.chart, twin, path, at=at, **wanted, **period)
+    chart = replace(chart, warnings=(*warnings, *chart.warnings))
+    ends = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
+    added = (
+        *((*ends, Column("unit", Kind.TEXT, lambda _: chart.unit)) if all_columns else ()),
+        *(_INCREASE if increase else ()),
+        *_local_time(tz, "from_us"),
+    )
+    return await whole_answer(options.form, chart, stem, (*_BUCKET_COLUMNS, *added), chart.buckets)
 
 
 @router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
@@ -86,7 +183,7 @@ async def get_totals(
         str,
         Query(
             alias="from",
-            description="A full hour of UTC. With `now-2h` the range grows to whole hours.",
+            description="A full hour of UTC or of `tz`. With `now-2h` it grows to whole hours.",
             examples=["2027-03-01"],
         ),
     ],
@@ -96,18 +193,35 @@ async def get_totals(
     hourly: Annotated[
         bool, Query(description="List every hour, so that samples can be checked against a proof.")
     ] = False,
+    every: Annotated[
+        str | None,
+        Query(description="Add `buckets` with the totals of each `1d`, `1w`, `1mo` or `1y`."),
+    ] = None,
+    tz: Zone = None,
 ) -> Response:
     """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
-    from_us = hour_bound(start, time_of("from", start) or 0, is_end=False)
-    question = (twin, series, from_us, hour_bound(to, time_of("to", to) or 0, is_end=True))
+    zone = _zone(tz)
+    from_us = hour_bound(start, _time("from", start, zone) or 0, is_end=False)
+    to_us = hour_bound(to, _time("to", to, zone) or 0, is_end=True)
+    bounds = (each for each in (from_us, to_us) if each % HOUR_US)
+    if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
+        check_range(from_us, to_us)
+    question = (twin, series, from_us, to_us)
     if not options.wanted:
-        return await options.proven(await asker.ask(samples.totals, *question, hourly), twin, None)
+        steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
+        result = await asker.ask(totals.of_series, *question, hourly=hourly, steps=steps)
+        result = replace(result, warnings=(*warnings, *result.warnings))
+        return await options.proven(result, twin, None)
+    check_hours(from_us, to_us, zone)
+    if every is not None:
+        raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *question, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)
     periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
-    totals = SeriesTotals(twin, series, combined(periods), periods, height)
-    return await options.proven(totals, f"{twin}-{series}-totals", proof)
+    warnings = await asker.ask(totals.warnings, twin, series, combined(periods))
+    result = SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
+    return await options.proven(result, f"{twin}-{series}-totals", proof)
 
 
 @router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)
@@ -119,19 +233,32 @@ async def rank_twins(
     by: Annotated[Statistic, Query(description="The figure to rank by.")] = Statistic.MEAN,
     ascending: Annotated[bool, Query(description="Put the least first.")] = False,
     limit: Annotated[int, Query(ge=1, description="The most twins.")] = 20,
+    tz: Zone = None,
+    to_unit: Unit = None,
+    all_columns: AllColumns = False,
     form: Format = "json",
     at: At = None,
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
+    where, given, warnings = asker.where, {"tz": tz, "to_unit": to_unit}, list[str]()
+    for name, text in given.items():
+        # Any other parameter is a condition, and programs may test a value of this name.
+        if text is not None and await asker.ask(ranking.is_a_value, name, asker.where, at=at):
+            conditions = (*where.conditions, *filters.parse([(name, text)]).conditions)
+            where, given[name] = replace(where, conditions=conditions), None
+            warnings.append(f"Twins have a value called {name}, so {name}= tests it, as a filter.")
     result = await asker.ask(
         ranking.rank,
         path,
-        asker.where,
+        where,
         at=at,
-        from_us=time_of("from", start),
-        to_us=time_of("to", to),
         by=by,
         ascending=ascending,
         limit=limit,
+        unit=units.parse_unit(given["to_unit"]),
+        **_period(start, to, _zone(given["tz"])),
     )
-    return await whole_answer(form, result, f"ranking-{path}", _RANKING_COLUMNS, result.twins)
+    result = replace(result, warnings=(*warnings, *result.warnings))
+    retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
+    columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))
+    return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)

@@ -52,7 +52,8 @@ class Scorecard:
         owner: Its member.
         target: Their subject.
         readable: Whether the reader may read the target's series. If not, nothing is compared.
-        unit: The unit of the series in the target's model; empty if there is none.
+        unit: The series' unit at the newest prediction, to which earlier forecasts and all
+            readings are converted; empty if there is none.
         predictions: The newest first.
         skipped: The values in between that are no predictions, or have another target or window.
         complete: Whether no older prediction was left out, and no block is missing.

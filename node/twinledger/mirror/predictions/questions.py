@@ -17,11 +17,10 @@ from twinledger.mirror.predictions.answers import (
     Predictors,
     Scorecard,
 )
-from twinledger.mirror.reading import past_values
+from twinledger.mirror.reading import past_values, units
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import Allowance, View
 from twinledger.predictions import form, scoring
@@ -55,6 +54,32 @@ class _Stored:
     prediction: Prediction
 
 
+class _Converter:
+    """Converts numbers from the unit that a series had at their height to that at another."""
+
+    def __init__(self, view: View, twin_id: str, series: str, height: int) -> None:
+        self._twin_id, self._eras = twin_id, [units.Era(0, 0, "")]
+        if _reads(view, twin_id, series):
+            self._eras = units.eras_of(view, twin_id, SERIES_PREFIX + series)
+        self.unit = self._unit_at(height)
+
+    def forecast(self, stored: _Stored) -> _Stored:
+        values = tuple(self._number(each, stored.height) for each in stored.prediction.values)
+        return replace(stored, prediction=replace(stored.prediction, values=values))
+
+    def reading(self, recorded: Recorded) -> Recorded:
+        time_us, number, height = recorded
+        return Recorded(time_us, self._number(number, height), height)
+
+    def _unit_at(self, height: int) -> str:
+        return self._eras[units.index_at(self._eras, height, "height")].unit
+
+    def _number(self, number: float, height: int) -> float:
+        if len(self._eras) == 1 or (unit := self._unit_at(height)) == self.unit:
+            return number
+        return units.conversions_to(self.unit, [unit], self._twin_id)[unit].value(number)
+
+
 def predictors(view: View, twin_id: str) -> Predictors:
     """Returns the twins that predict a twin now, and whose predictions the reader may read."""
     owner, link, twin = view.twin(twin_id).owner, schema.relationships.c, schema.twins.c
@@ -77,14 +102,18 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     """Returns how a predictor's newest `limit` predictions compare with what happened.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, NO_PREDICTION; ANSWER_TOO_LARGE if they span too many samples.
+        LedgerError: TWIN_NOT_FOUND, NO_PREDICTION, UNIT_MISMATCH; ANSWER_TOO_LARGE if they span
+            too many samples.
     """
     check_limit(limit, PREDICTIONS_MAX)
     twin = view.twin(predictor)
     stored, skipped, complete = _newest(view, twin.twin_id, limit)
     target, checker = stored[0].prediction.target, _InputChecker(view)
     is_forecast = target.kind is PredictionKind.FORECAST
-    compared = _compared(view, stored) if is_forecast else {}
+    converter = _Converter(view, target.twin_id, target.series, stored[0].height)
+    if is_forecast:
+        stored = [*map(converter.forecast, stored)]
+    compared = _compared(view, stored, converter) if is_forecast else {}
     listed = [
         ListedPrediction(
             each.version,
@@ -102,14 +131,13 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     readable = all(
         _reads(view, target.twin_id, series) for series in (target.series, target.events) if series
     )
-    model = view.twin(target.twin_id).model if readable else ""
     every = [point for each in compared.values() for point in each]
     return Scorecard(
         predictor,
         twin.owner,
         target,
         readable,
-        Models(view).unit(model, SERIES_PREFIX + target.series),
+        converter.unit if readable else "",
         tuple(listed),
         skipped,
         complete and view.history_from <= 1,
@@ -155,13 +183,15 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
     return stored, examined - len(stored), examined == len(rows)
 
 
-def _compared(view: View, forecasts: list[_Stored]) -> dict[int, list[ComparedPoint]]:
+def _compared(
+    view: View, forecasts: list[_Stored], converter: _Converter
+) -> dict[int, list[ComparedPoint]]:
     """Returns each forecast's points beside their outcomes, by its version."""
     target = forecasts[0].prediction.target
     numbers = _numbers(view, target.twin_id, target.series)
     first_us, last_us = _span_us(forecasts)
     period = _SAMPLES.time_us.between(first_us - target.window_us, last_us + target.window_us)
-    readings = _all(view, numbers.where(period), SAMPLES_MAX)
+    readings = [*map(converter.reading, _all(view, numbers.where(period), SAMPLES_MAX))]
     compared: dict[int, list[ComparedPoint]] = {}
     newest = None
     for each in forecasts:  # an older one knew no later reading, so one pass over the series does
@@ -170,7 +200,8 @@ def _compared(view: View, forecasts: list[_Stored]) -> dict[int, list[ComparedPo
             numbers = numbers.where(_SAMPLES.time_us <= newest.time_us)
         if newest is not None or not compared:
             newest = _latest(view, numbers.where(_SAMPLES.height <= each.height))
-        compared[each.version] = [*scoring.compare(each.prediction, newest, readings)]
+        known = None if newest is None else converter.reading(newest)
+        compared[each.version] = [*scoring.compare(each.prediction, known, readings)]
     return compared
 
 

@@ -6,8 +6,9 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers`, `filters` and `paging`;
-* the questions: `twins` with `details`, `history`, `samples`, `ranking`, `menus`,
+* the questions: `twins` with `details`, `history`, `menus`,
   `chain`, `consortium`, `overview`, and `rules` with `past_values`;
+* values over time: `samples`, `totals`, `ranking` and `plots`, with `units` and `arrivals`;
 * `contents`, the one question that also needs the node: private values and files;
 * `sql`, from which the questions about twins are built.
 """

@@ -116,13 +116,19 @@ class SeriesSummary:
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A relationship; `version` is that of its source, as in `Value`."""
+    """A relationship; `version` is that of its source, as in `Value`.
+
+    Attributes:
+        target_retired: Whether its target is retired; false if the identity may not see that twin.
+    """
 
     source_id: str
     name: str
     target_id: str
     version: int | None
     origin: Origin
+    source_retired: bool = False
+    target_retired: bool = False
 
     @property
     def key(self) -> str:
@@ -286,8 +292,6 @@ class Bucket:
         first: The earliest number; None if the mirror lacks the blocks of these samples.
         last: The latest, likewise.
         increase: How much a counter rose since the number before the bucket; None unless asked for.
-        irregular: How many of its values are `out_of_order` or `repeated`; None if the chart has
-            too many values to examine.
     """
 
     from_us: int
@@ -300,7 +304,6 @@ class Bucket:
     first: float | None = None
     last: float | None = None
     increase: float | None = None
-    irregular: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,6 +341,21 @@ class Reporters:
 
 
 @dataclass(frozen=True, slots=True)
+class Unconverted:
+    """A twin's statistics as they were recorded, which is how a proof of its totals has them.
+
+    Attributes:
+        units: The units of its numbers, in the order of its models. With several, they are mixed.
+    """
+
+    units: tuple[str, ...]
+    min: float
+    max: float
+    sum: float
+    mean: float
+
+
+@dataclass(frozen=True, slots=True)
 class RankedTwin:
     """A twin with the statistics of its numbers in a period, and the span of its values there.
 
@@ -347,6 +365,7 @@ class RankedTwin:
     Attributes:
         unit: The ranking's unit, to which its figures were converted; empty if its model has none.
         increase: How much a counter rose; None unless the ranking is by that.
+        unconverted: None unless its figures were converted.
     """
 
     id: str
@@ -363,6 +382,7 @@ class RankedTwin:
     reporters: Reporters
     retired: bool = False
     increase: float | None = None
+    unconverted: Unconverted | None = None
 
 
 @dataclass(frozen=True, slots=True)

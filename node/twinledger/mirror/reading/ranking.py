@@ -1,27 +1,38 @@
-"""Ranks twins by the numbers of a series or property in a period."""
+"""Ranks twins by the numbers of a series or property in a period.
 
-from collections.abc import Iterator
-from dataclasses import replace
+The database computes each twin's figures, and also orders them where they compare as they are.
+Figures that need a conversion, and increases, are ordered here.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Double, Select, case, cast, func, literal, select, union_all
 
-from twinledger.mirror.reading import samples
-from twinledger.mirror.reading.answers import RankedTwin, Ranking
-from twinledger.mirror.reading.filters import EVERY_TWIN, Condition, Filter, Operator, keys_of
-from twinledger.mirror.reading.menus import refuse_short_model_name
+from twinledger.dtdl.conversion import conversion
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import arrivals, samples, units
+from twinledger.mirror.reading.answers import Bucket, RankedTwin, Ranking, Unconverted
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.sql.lookups import Moment
-from twinledger.mirror.reading.sql.periods import Period, pieces
+from twinledger.mirror.reading.predicates import Predicate
+from twinledger.mirror.reading.sql import buckets, rights
+from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.warnings import of_filter
 
 RANKED_MAX: Final = 1_000
-_TINY: Final = 1e-280
-"""A sum below this is not divided: PostgreSQL refuses a quotient that underflows."""
+CONVERTED_MAX: Final = 50_000
+"""The most twins in a ranking that converts units."""
+COUNTERS_MAX: Final = 2_000
+"""The most twins in a ranking by increase."""
 
 
 class Statistic(StrEnum):
@@ -32,6 +43,23 @@ class Statistic(StrEnum):
     MAX = "max"
     MEAN = "mean"
     SUM = "sum"
+    INCREASE = "increase"
+
+
+class _Entry(NamedTuple):
+    twin_id: str
+    key: str
+    figures: Bucket
+    unit: str = ""
+    unconverted: Unconverted | None = None
+
+
+class _Order(NamedTuple):
+    """The first entries, the number of all, and the warnings about them."""
+
+    entries: Sequence[_Entry]
+    total: int
+    warnings: tuple[str, ...] = ()
 
 
 def rank(
@@ -44,67 +72,219 @@ def rank(
     by: Statistic = Statistic.MEAN,
     ascending: bool = False,
     limit: int = 20,
+    unit: str = "",
 ) -> Ranking:
     """Returns the twins with the greatest statistic in a period, or with the least.
 
     A twin takes part if it meets the filter and has the path at the view's height. Ties go by id.
+    Booleans count as 1 and 0 if no twin has numbers. All figures are converted to `unit`, by
+    default that of most twins.
+
+    Raises:
+        LedgerError: BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many twins or samples.
     """
     check_limit(limit, RANKED_MAX)
-    period = Period.of(from_us, to_us)
-    queries = [*_statistics(view, path, where, period)]
-    if not queries:
-        return Ranking((), 0, view.height)
-    twin_id, key, counts, minima, maxima, sums = union_all(*queries).subquery().c
-    count, total = func.sum(counts), func.sum(sums)
-    least, greatest = func.min(minima), func.max(maxima)
-    mean = case((func.abs(total) < _TINY, total), else_=total / cast(count, Double))
-    figure = dict(zip(Statistic, (count, least, greatest, mean, total), strict=True))[by]
-    rows = view.rows(
-        select(twin_id, key, count, least, greatest, total, func.count().over())
-        .group_by(twin_id, key)
-        .having(count > 0)
-        .order_by(figure if ascending else figure.desc(), twin_id)
-        .limit(limit)
-    )
-    if not rows:
-        refuse_short_model_name(view, where)
-    models = Models(view)
-    ranked = tuple(_ranked(view, models, period, row) for row in rows)
-    return Ranking(ranked, rows[0][-1] if rows else 0, view.height)
+    period, holders = Period.of(from_us, to_us), dict(_holders(view, path, where))
+    in_use = _units_in_use(view, holders)
+    as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
+    for boolean in (False, True):
+        figures = _Figures(view, holders, period, boolean)
+        if as_they_are:
+            order = figures.first(by, limit, ascending=ascending, unit=min(in_use, default=""))
+        else:
+            order = figures.first_converted(by, limit, ascending=ascending, wanted=unit)
+        if order.total:
+            break
+    warnings = (*of_filter(view, where, path, is_empty=not order.total), *order.warnings)
+    if not order.total and latest_us(view, path, where, from_us, to_us) is not None:
+        warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
+    bounds = (each for each in (from_us, to_us) if each is not None)
+    if by is Statistic.INCREASE or boolean or any(each % HOUR_US for each in bounds):
+        warnings += arrivals.missing_in(view, period)
+    ranked = tuple(_ranked(view, period, each) for each in order.entries)
+    common = max((each.unit for each in ranked), default=unit)
+    return Ranking(ranked, order.total, view.height, common, warnings)
 
 
-def _statistics(view: View, path: str, where: Filter, period: Period) -> Iterator[Select[Any]]:
-    """Yields queries for each twin's id, key, count, min, max and sum in a piece of the period."""
+def latest_us(
+    view: View, path: str, where: Filter, from_us: int | None, to_us: int | None
+) -> int | None:
+    """Returns the last time in a period at which one of a filter's twins has a value, or None."""
+    times = []
+    for key, ids in _holders(view, path, where):
+        rows, (twin_id,) = Rows.logged(view, key), ids.selected_columns
+        time_us = rows.table.c.time_us
+        own = rows.of(twin_id, time_us).where(Period.of(from_us, to_us).includes(time_us))
+        last = own.order_by(time_us.desc()).limit(1).scalar_subquery().label("last")
+        times.append(view.scalar(select(func.max(ids.add_columns(last).subquery().c.last))))
+    return max((each for each in times if each is not None), default=None)
+
+
+def is_a_value(view: View, name: str, where: Filter) -> bool:
+    """Returns whether any twin that meets a filter has a readable value of some name."""
+    return bool(Selection.of(view, where).having(Predicate(name)).count(1))
+
+
+def _holders(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select[Any]]]:
+    """Yields each key that a path may mean, with a query for the twins of which it means that."""
     keys = keys_of(path)
     for index, key in enumerate(keys):
-        holds = [Condition(each, Operator.EXISTS, each == key) for each in keys[: index + 1]]
-        holders = Selection.of(view, replace(where, conditions=(*where.conditions, *holds)))
-        ids = select(holders.ids().cte().prefix_with("MATERIALIZED"))
-        for piece in pieces(view, key, period):
-            twin_id = piece.rows.table.c.twin_id
-            yield (
-                select(twin_id, literal(key), *piece.statistics)
-                .where(twin_id.in_(ids), piece.rows.where, piece.period.includes(piece.time_us))
-                .group_by(twin_id)
+        selection = Selection.of(view, where)
+        ids = (selection if view.is_past else selection.having(Predicate(key))).ids()
+        has = partial(selection.moment.has, ids.selected_columns[0])
+        ids = ids.where(has([key]), *(~has([each]) for each in keys[:index]))
+        yield key, select(ids.cte().prefix_with("MATERIALIZED"))
+
+
+def _units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
+    """Returns the units of all models that the twins have had; "" stands for none."""
+    change, models = schema.changes.c, units.models_of(view)
+    query = select(change.text).where(change.key == "model", change.height <= view.height)
+    return {
+        models.unit(model, key)
+        for key, ids in holders.items()
+        for (model,) in view.rows(query.where(change.twin_id.in_(ids)).distinct())
+    }
+
+
+class _Figures(NamedTuple):
+    """The figures of some twins in a period."""
+
+    view: View
+    holders: dict[str, Select[Any]]
+    period: Period
+    boolean: bool
+
+    def first(self, by: Statistic, limit: int, *, ascending: bool, unit: str = "") -> _Order:
+        """Returns the first twins by their figures as they were recorded."""
+        queries = [*self._statistics()]
+        if not queries:
+            return _Order((), 0)
+        twin_id, key, counts, minima, maxima, sums = union_all(*queries).subquery().c
+        count, total = func.sum(counts), func.sum(sums)
+        least, greatest = func.min(minima), func.max(maxima)
+        mean = case((func.abs(total) < TINY, total), else_=total / cast(count, Double))
+        figure = dict(zip(Statistic, (count, least, greatest, mean, total), strict=False))[by]
+        rows = self.view.rows(
+            select(twin_id, key, count, least, greatest, total, func.count().over())
+            .group_by(twin_id, key)
+            .order_by(figure if ascending else figure.desc(), twin_id)
+            .limit(limit)
+        )
+        entries = [
+            _Entry(name, at, Bucket(*self.period, int(n), low, high, whole, whole / int(n)), unit)
+            for name, at, n, low, high, whole, _ in rows
+        ]
+        return _Order(entries, rows[0][-1] if rows else 0)
+
+    def first_converted(self, by: Statistic, limit: int, *, ascending: bool, wanted: str) -> _Order:
+        """Returns the first twins by their figures in one unit."""
+        is_counter = by is Statistic.INCREASE
+        most = COUNTERS_MAX if is_counter else CONVERTED_MAX
+        entries, total, _ = self.first(Statistic.COUNT, most, ascending=True)
+        if total > most:
+            kind = "by increase" if is_counter else "across units"
+            detail = f"a ranking {kind} takes at most {most:,} twins; choose a model or an owner"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if is_counter:
+            buckets.check_counter_samples(sum(each.figures.count for each in entries))
+        histories = [*self._histories(entries, is_counter=is_counter)]
+        counts = Counter(entry.unit for entry, _, _ in histories)
+        unit, warnings = _common_unit(counts, wanted)
+        results = [self._converted(*each, unit) for each in histories]
+        converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
+        converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
+        if not self.boolean:
+            warnings += samples.reset_warning(sum(resets for _, resets in results))
+        return _Order(converted[:limit], total, warnings)
+
+    def _statistics(self) -> Iterator[Select[Any]]:
+        """Yields queries for each twin's id, key, count, min, max and sum in a piece."""
+        for key, ids in self.holders.items():
+            numbers = Numbers(self.view, key, self.boolean)
+            for name, part in pieces(self.period, totals=numbers.have_totals()):
+                rows, time_us, statistics = numbers.source(name)
+                twin_id, of_key = rows.named()
+                yield (
+                    select(twin_id, literal(key), *statistics)
+                    .where(twin_id.in_(ids), of_key, part.includes(time_us))
+                    .group_by(twin_id)
+                )
+
+    def _histories(
+        self, entries: Sequence[_Entry], *, is_counter: bool
+    ) -> Iterator[tuple[_Entry, Sequence[units.Era], Period | None]]:
+        """Yields each entry with its own unit, the eras of its numbers, and a counter's reach."""
+        for key in self.holders:
+            numbers = Numbers(self.view, key, self.boolean)
+            of_key = {each.twin_id: each for each in entries if each.key == key}
+            by_twin = units.eras_by_twin(self.view, [*of_key], key)
+            for twin_id, entry in of_key.items():
+                eras = by_twin.get(twin_id) or units.eras_of(self.view, twin_id, key)
+                reach = buckets.with_previous(numbers, twin_id, self.period) if is_counter else None
+                used = units.eras_in(numbers, twin_id, eras, reach or self.period)
+                yield entry._replace(unit=units.own_unit(eras, used)), used, reach
+
+    def _converted(
+        self, entry: _Entry, used: Sequence[units.Era], reach: Period | None, unit: str
+    ) -> tuple[_Entry, int]:
+        """Returns an entry in a unit, and the resets of its counter."""
+        twin_id, key, figures, own, unconverted = entry
+        if {era.unit for era in used} - {"", unit}:
+            recorded = figures.min, figures.max, figures.sum, figures.mean
+            unconverted = Unconverted(tuple(era.unit for era in used), *recorded)
+        period, resets = self.period, 0
+        numbers = Numbers(self.view, key, self.boolean)
+        numbers, change = units.numbers_in(unit, numbers, twin_id, used)
+        if numbers.conversions:
+            figures = next(buckets.buckets_of(numbers, twin_id, period, lambda _: period), figures)
+        if reach:
+            (figures,), resets = buckets.with_increases(
+                numbers, twin_id, reach, [figures], period.from_us
             )
+        figures = buckets.in_unit(figures, change)
+        return _Entry(twin_id, key, figures, own and unit, unconverted), resets
 
 
-def _ranked(view: View, models: Models, period: Period, row: Any) -> RankedTwin:
-    twin_id, key, count, least, greatest, total, _ = row
+def _common_unit(counts: Counter[str], wanted: str) -> tuple[str, tuple[str, ...]]:
+    """Returns the unit for twins that have these, and warnings. Raises UNIT_MISMATCH."""
+    names = sorted(counts.keys() - {""})
+    unit, warnings = wanted or max(names, key=counts.__getitem__, default=""), list[str]()
+    if not all(conversion(each, unit) for each in names):
+        detail = f"the twins have values in {' and '.join(names)}, and not all convert to {unit}"
+        raise LedgerError(Code.UNIT_MISMATCH, detail)
+    if wanted and counts[""]:
+        detail = f"the models of {counts['']:,} of the twins give no unit to convert to {wanted}"
+        raise LedgerError(Code.UNIT_MISMATCH, detail)
+    if len(names) > 1 and not wanted:
+        warnings.append(f"The twins have {' and '.join(names)}; all figures are in {unit}.")
+    if unit and counts[""]:
+        warnings.append(
+            f"The models of {counts['']:,} of the twins give no unit. Their numbers are ranked as"
+            f" they are, and may not be in {unit}."
+        )
+    return unit, tuple(warnings)
+
+
+def _ranked(view: View, period: Period, entry: _Entry) -> RankedTwin:
+    twin_id, key, figures, unit, unconverted = entry
     rights.confirm(view, twin_id, [key])
-    fields = (Moment.of(view).field(literal(twin_id), name) for name in ("model", "owner"))
-    ((model, owner),) = view.rows(select(*fields))
+    fields = (Moment.of(view).field(literal(twin_id), n) for n in ("model", "owner", "retired"))
+    ((model, owner, retired),) = view.rows(select(*fields))
     return RankedTwin(
         id=twin_id,
         model=model,
         owner=owner,
         key=key,
-        unit=models.unit(model, key),
-        count=int(count),
-        min=least,
-        max=greatest,
-        sum=total,
-        mean=total / int(count),
+        unit=unit,
+        count=figures.count,
+        min=figures.min,
+        max=figures.max,
+        sum=figures.sum,
+        mean=figures.mean,
         span=samples.span_in(view, twin_id, key, period),
         reporters=samples.reporters_in(view, twin_id, key, period),
+        retired=bool(retired),
+        increase=figures.increase,
+        unconverted=unconverted,
     )

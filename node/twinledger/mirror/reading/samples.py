@@ -4,20 +4,20 @@ A period includes `from_us` and excludes `to_us`; None leaves it open. A hidden 
 is answered like one that does not exist: without values.
 """
 
-import re
-from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import replace
+from datetime import UTC, tzinfo
+from itertools import islice
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, bindparam, literal, null, select, tuple_
+from sqlalchemy import BigInteger, Row, literal, null, select, tuple_
 
+from twinledger.client.local_time import Steps, zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import UNITS_US
-from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading import arrivals, units
 from twinledger.mirror.reading.answers import (
-    Bucket,
     Chart,
     Page,
     Reporters,
@@ -29,11 +29,10 @@ from twinledger.mirror.reading.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.sql.lookups import Moment, Rows, clamped
-from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
+from twinledger.mirror.reading.sql.buckets import buckets_of, in_unit, with_increases, with_previous
+from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.twins.records import TwinRecord
 
 PAGE_MAX: Final = 10_000
@@ -41,7 +40,6 @@ BUCKETS_MAX: Final = 10_000
 REPORTS_EXAMINED: Final = 10_000
 """The most values whose authors are looked up for one twin."""
 
-_EVERY: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d)")
 _ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
     count * UNITS_US[unit]
     for unit, counts in {
@@ -53,15 +51,6 @@ _ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
     }.items()
     for count in counts
 )
-
-
-def parse_every(text: str) -> int:
-    """Returns the microseconds of a length such as `5m`, or raises BAD_REQUEST."""
-    length = _EVERY.fullmatch(text)
-    if length is None:
-        detail = f"{excerpt(text)} is not a length like 500ms, 30s, 5m, 2h or 1d"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return int(length[1]) * UNITS_US[length[2]]
 
 
 def page(
@@ -77,21 +66,25 @@ def page(
     """Returns samples, or the values that a property was given, by time and then as recorded."""
     check_limit(limit, PAGE_MAX)
     paging = Paging.resume(view, after, (twin_id, path, from_us, to_us), int, int, int)
-    key = _readable_key(paging.view, view.twin(twin_id), path)
+    twin = view.twin(twin_id)
+    key = readable_key(paging.view, twin, path)
     if key is None:
-        return paging.page([], None)
+        return replace(paging.page([], None), warnings=unknown_path(twin_id, path))
     rows, update = Rows.logged(paging.view, key), alias(schema.updates, "page")
     table, order = rows.table, rows.order()
-    authors = select(update.c.authors).where(
-        update.c.twin_id == table.c.twin_id, update.c.version == table.c.version
-    )
-    author_column = authors.scalar_subquery() if is_series(key) else table.c.authors
+
+    def of_update(name: str) -> Sql:
+        same = update.c.twin_id == twin_id, update.c.version == table.c.version
+        looked_up = select(update.c[name]).where(*same).scalar_subquery()
+        return (looked_up if is_series(key) else table.c[name]).label(name)
+
     json: Sql = table.c.json
     large: Sql = null()
     if not is_series(key):  # a sample is never much larger than a small value
         json, large = large_values.small(json), large_values.length(json)
-    columns = json.label("json"), large.label("large"), author_column.label("authors")
-    query = rows.of(twin_id, *order, table.c.number, *columns)
+    source = of_update("authors"), of_update("block_time_us")
+    value = table.c.number, json.label("json"), large.label("large")
+    query = rows.of(twin_id, *arrivals.columns(rows), *order[2:], *value, *source)
     query = query.where(Period.of(from_us, to_us).includes(table.c.time_us))
     if paging.position:
         start = (literal(each, BigInteger) for each in paging.position[: len(order)])
@@ -108,11 +101,23 @@ def page(
         whole = rows.of(twin_id, table.c.json).where(table.c.version == row.version)
         return large_values.decode(view, large_values.fetch(view, row.large, whole))
 
+    eras, previous_us = units.eras_of(paging.view, twin_id, key), (paging.position or [None])[0]
+    marks = arrivals.marks(paging.view, twin_id, key, listed, previous_us)
     samples = [
-        Sample(row.time_us, value_of(row), row.version, tuple(row.authors.split()))
-        for row in listed
+        Sample(
+            *(row.time_us, value_of(row), row.version, tuple(row.authors.split())),
+            recorded_us=row.block_time_us,
+            late=row.block_time_us - row.time_us > arrivals.LATE_US,
+            out_of_order=out_of_order,
+            repeated=repeated,
+            unit=eras[units.index_at(eras, row.version)].unit,
+        )
+        for row, (out_of_order, repeated) in zip(listed, marks, strict=True)
     ]
-    return paging.page(samples, last)
+    warnings = (
+        () if after else units.change_warning(twin_id, eras, "each value is in its own `unit`")
+    )
+    return replace(paging.page(samples, last), warnings=warnings)
 
 
 def chart(
@@ -122,39 +127,77 @@ def chart(
     *,
     from_us: int | None = None,
     to_us: int | None = None,
-    every_us: int | None = None,
+    steps: Steps | None = None,
     points: int = 300,
+    zone: tzinfo = UTC,
+    unit: str = "",
+    increase: bool = False,
 ) -> Chart:
-    """Returns buckets of `every_us`, or else at most `points` buckets of a round length.
+    """Returns the buckets of `steps`, or else at most `points` buckets of a round length in `zone`.
 
-    Buckets begin at multiples of their length since 1970, so the first and last may reach beyond
-    the period. Only values within it count.
+    The first and last may reach beyond the period. Only values within it count: its numbers, or
+    its booleans if it has none. They are converted to `unit`, by default that of the twin's model.
+    An `increase` takes every sample, so it is computed only when asked for.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, BAD_FILTER, or BAD_REQUEST for too many buckets.
+        LedgerError: TWIN_NOT_FOUND, BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many buckets.
     """
     check_limit(points, BUCKETS_MAX, "points")
-    check_limit(1 if every_us is None else every_us, INT_MAX, "the length of a bucket")
     twin, period = view.twin(twin_id), Period.of(from_us, to_us)
-    key = _readable_key(view, twin, path)
+    key = readable_key(view, twin, path)
+    span = span_in(view, twin_id, key, period) if key else None
+    steps = steps or _round_steps(span, points, zone)
+    check_limit(steps.length_us, INT_MAX, "the length of a bucket")
+    named, tz = key or keys_of(path)[0], zone_name(steps.zone)
+    empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
-        return Chart(
-            twin_id, keys_of(path)[0], "", every_us or _ROUND_LENGTHS_US[0], (), view.height
-        )
-    if every_us is None:
-        every_us = _round_length(span_in(view, twin_id, key, period), points)
-    buckets: dict[int, Bucket] = {}
-    for piece in pieces(view, key, period, every_us, twin_id):
-        for bucket in _buckets(view, twin_id, piece, every_us):
-            buckets[bucket.from_us] = _merged(buckets.get(bucket.from_us), bucket)
-            if len(buckets) > BUCKETS_MAX:
-                detail = (
-                    f"more than {BUCKETS_MAX:,} buckets; make them longer or the period shorter"
-                )
-                raise LedgerError(Code.BAD_REQUEST, detail)
-    unit = Models(view).unit(twin.model, key)
-    ordered = tuple(buckets[start] for start in sorted(buckets))
-    return Chart(twin_id, key, unit, every_us, ordered, view.height)
+        return replace(empty, warnings=unknown_path(twin_id, path))
+    result = _filled(empty, Numbers(view, key), period, steps, unit, increase=increase)
+    if span and not result.buckets:
+        booleans = Numbers(view, key, boolean=True)
+        result = _filled(empty, booleans, period, steps, unit, increase=increase)
+    warnings = (*result.warnings, *arrivals.missing_in(view, period))
+    if span and not result.buckets:
+        text = f"{key} of {twin_id} has values in this period, but no numbers or booleans."
+        return replace(empty, warnings=(f"{text} Leave out `every` to list them.",))
+    return replace(result, warnings=warnings)
+
+
+def _filled(
+    empty: Chart, numbers: Numbers, period: Period, steps: Steps, wanted: str, *, increase: bool
+) -> Chart:
+    twin_id = empty.twin_id
+    reach = with_previous(numbers, twin_id, period) if increase else period
+    eras = units.eras_of(numbers.view, twin_id, numbers.key)
+    used = units.eras_in(numbers, twin_id, eras, reach)
+    own = units.own_unit(eras, used)
+    if wanted and not own:
+        detail = f"the model of {twin_id} gives {numbers.key} no unit to convert to {wanted}"
+        raise LedgerError(Code.UNIT_MISMATCH, detail)
+    numbers, change = units.numbers_in(wanted or own, numbers, twin_id, used)
+    buckets = [*islice(buckets_of(numbers, twin_id, period, steps.around), BUCKETS_MAX + 1)]
+    if len(buckets) > BUCKETS_MAX:
+        detail = f"more than {BUCKETS_MAX:,} buckets; make them longer or the period shorter"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    warnings = units.change_warning(twin_id, used, f"all values were converted to {wanted or own}")
+    if increase:
+        buckets, resets = with_increases(numbers, twin_id, reach, buckets, period.from_us)
+        warnings += () if numbers.boolean else reset_warning(resets)
+    converted = tuple(in_unit(each, change) for each in buckets)
+    return replace(
+        empty, unit=wanted or own, buckets=converted, boolean=numbers.boolean, warnings=warnings
+    )
+
+
+def reset_warning(resets: int) -> tuple[str, ...]:
+    """Returns the warning that the falls of a counter were taken for resets, if it had any."""
+    times = "once" if resets == 1 else f"{resets:,} times"
+    return (f"A value fell {times}; a fall counts as a reset to 0.",) if resets else ()
+
+
+def unknown_path(twin_id: str, path: str) -> tuple[str, ...]:
+    """Returns the warning for a path that has no readable value, and never had one."""
+    return (f"{twin_id} has no values of {path} that this identity may read.",)
 
 
 def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporters:
@@ -184,7 +227,7 @@ def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
     return None if earliest_us is None else Span(earliest_us, latest_us)
 
 
-def _readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
+def readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
     """Returns the key that has a value, or else one that had values; None if there is neither."""
     keys = [key for key in keys_of(path) if view.visibility.reads(twin.twin_id, key)]
     moment, twin_id = Moment.of(view), literal(twin.twin_id)
@@ -193,63 +236,11 @@ def _readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
     return next(present, None) or next(former, None)
 
 
-def _round_length(span: Span | None, points: int) -> int:
+def _round_steps(span: Span | None, points: int, zone: tzinfo) -> Steps:
     first_us, last_us = (0, 0) if span is None else (span.earliest_us, span.latest_us)
-    fitting = (each for each in _ROUND_LENGTHS_US if last_us // each - first_us // each < points)
-    return next(fitting, _ROUND_LENGTHS_US[-1])
-
-
-def _buckets(view: View, twin_id: str, piece: Piece, every_us: int) -> Iterator[Bucket]:
-    """Yields a piece's buckets, with one query each: grouping would sort all rows first."""
-    time_us, period = piece.time_us, piece.period
-    start, end = (bindparam(name, type_=BigInteger) for name in ("start", "end"))
-    following = piece.rows.of(twin_id, time_us).where(time_us >= end, time_us < period.to_us)
-    next_time = following.order_by(time_us).limit(1).correlate(None)
-    query = piece.rows.of(twin_id, *piece.statistics, next_time.scalar_subquery())
-    query = query.where(time_us >= start, time_us < end)
-    execute = view.connection.execute
-    first_us = execute(next_time, {"end": period.from_us}).scalar()
-    while first_us is not None:
-        from_us = first_us - first_us % every_us
-        bounds = {"start": first_us, "end": min(from_us + every_us, period.to_us)}
-        count, least, greatest, total, first_us = execute(query, bounds).one()
-        if count:
-            ends = clamped(from_us), clamped(from_us + every_us)
-            yield Bucket(*ends, int(count), least, greatest, total, total / int(count))
-
-
-def _merged(first: Bucket | None, second: Bucket) -> Bucket:
-    if first is None:
-        return second
-    count, total = first.count + second.count, first.sum + second.sum
-    least, greatest = min(first.min, second.min), max(first.max, second.max)
-    return Bucket(first.from_us, first.to_us, count, least, greatest, total, total / count)
-
-
-@dataclass(frozen=True, slots=True)
-class SeriesTotals:
-    """The totals that the ledger itself keeps of a series.
-
-    Attributes:
-        totals: Those of the whole range.
-        periods: The months, days and hours that make it up, in order.
-        height: The height at which they were read.
-    """
-
-    twin_id: str
-    series: str
-    totals: Totals
-    periods: tuple[Totals, ...]
-    height: int
-
-
-def totals(
-    view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
-) -> SeriesTotals:
-    """Returns the totals from one full hour until before another, or raises ACCESS_DENIED."""
-    keys = covering_keys(twin_id, series, from_us, to_us, hourly=hourly)
-    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
-        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
-        raise LedgerError(Code.ACCESS_DENIED, detail)
-    periods = tuple(of_periods(keys, view.state.get))
-    return SeriesTotals(twin_id, series, combined(periods), periods, view.height)
+    for length_us in _ROUND_LENGTHS_US:
+        steps = Steps(length_us, zone)
+        between_us = steps.around(last_us)[0] - steps.around(first_us)[0]
+        if -(-between_us // length_us) < points:
+            break
+    return steps

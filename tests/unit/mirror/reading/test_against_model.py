@@ -15,6 +15,7 @@ from sqlalchemy import literal, select
 
 from tests.unit.execution.chain import START_US
 from tests.unit.mirror.reading.world import READERS, TWINS, World, is_number, walk
+from twinledger.client.local_time import Steps
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, origin_from_message
 from twinledger.ledger.errors import Code, LedgerError
@@ -276,7 +277,7 @@ def test_samples_their_buckets_and_their_authors_are_those_that_were_recorded(wo
         bounds: Any = {"from_us": period[0], "to_us": period[1]}
         with world.view(reader, height) as view:
             listed = walk(samples.page, view, twin_id, key, limit=3, **bounds)
-            chart = samples.chart(view, twin_id, key, every_us=every_us, **bounds)
+            chart = samples.chart(view, twin_id, key, steps=Steps(every_us), **bounds)
         assert [(s.time_us, s.value, s.version, s.authors) for s in listed] == rows
         buckets: dict[int, list[float]] = {}
         for time_us, value, *_ in rows:
@@ -289,7 +290,7 @@ def test_samples_their_buckets_and_their_authors_are_those_that_were_recorded(wo
 
 def test_a_ranking_orders_the_readable_numbers_of_a_period(world: World):
     for index, (choices, reader, height) in enumerate(cases(world, 6)):
-        by, period = choices.choice(list(ranking.Statistic)), PERIODS[index % 3]
+        by, period = choices.choice(list(ranking.Statistic)[:-1]), PERIODS[index % 3]
         where, path = (
             parse_search(choices.choice(["", "model=a"])),
             choices.choice(["flow", "telemetry/flow"]),

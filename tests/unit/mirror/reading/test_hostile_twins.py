@@ -12,6 +12,7 @@ from tests.unit.execution.chain import START_US
 from tests.unit.ledger.refusals import refused
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
+from twinledger.client.local_time import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
@@ -143,7 +144,7 @@ def test_maps_and_the_inputs_of_rules_go_on_without_the_items_beyond_the_allowan
 
 
 def test_buckets_at_the_ends_of_time_fit_into_64_bits(view: View):
-    first, last = samples.chart(view, "a", "far", every_us=DAY_US).buckets
+    first, last = samples.chart(view, "a", "far", steps=Steps(DAY_US)).buckets
     assert (first.from_us, last.to_us) == (INT_MIN, INT_MAX)
 
 

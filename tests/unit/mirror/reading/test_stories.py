@@ -16,6 +16,7 @@ from tests.unit.mirror.mirrored import Mirrored
 from tests.unit.mirror.reading.world import walk
 from tests.unit.twins.models.build import model, prop, telemetry
 from twinledger.client import operations
+from twinledger.client.local_time import Steps
 from twinledger.client.records.chain import NodeStatus
 from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
@@ -269,11 +270,12 @@ def test_a_chart_has_at_most_its_points_and_refuses_too_many_buckets(
     monkeypatch.setattr(samples, "REPORTS_EXAMINED", 95)
     with viewed(mirrored.database) as view:
         for points, every in ((48, "30m"), (47, "1h"), (1, "1d")):
-            assert samples.chart(view, "p", "flow", points=points).every_us == samples.parse_every(
-                every
+            assert (
+                samples.chart(view, "p", "flow", points=points).every_us
+                == Steps.parse(every).length_us
             )
         with refused(Code.BAD_REQUEST):
-            samples.chart(view, "p", "flow", every_us=samples.parse_every("5m"), points=1)
+            samples.chart(view, "p", "flow", steps=Steps.parse("5m"), points=1)
         assert not ranking.rank(view, "flow").twins[0].reporters.complete
 
 
@@ -285,7 +287,7 @@ def test_a_mirror_without_the_old_bodies_answers_from_the_state_and_says_what_it
             pump, (ranked,) = twins.get(view, "pump"), ranking.rank(view, "telemetry/flow").twins
             assert twins.count(view.at(6), parse_search("owner=maker flow=0.5")) == 1
             assert len(history.of_twin(view, "pump").items) == 3
-            assert samples.chart(view, "pump", "flow", every_us=HOUR_US).buckets[0].count == 3
+            assert samples.chart(view, "pump", "flow", steps=Steps(HOUR_US)).buckets[0].count == 3
             with refused(Code.PRUNED):
                 view.at(5)
             with refused(Code.PRUNED):

@@ -2,5 +2,5 @@
 
 Read in this order: `aliases`, `rights` (who reads what), `lookups` (one value at a moment),
 `selecting` (the twins of a filter), `sorting` (their order), `large_values` (a bound on
-memory), `fetching` (values with their origins), `periods` (statistics over time).
+memory), `fetching` (values with their origins), `periods` and `buckets` (statistics over time).
 """

@@ -1,14 +1,16 @@
-"""Cuts a period into pieces whose statistics are cheapest to get: days, hours and single samples.
+"""Cuts a period into pieces whose statistics are cheapest to get: days, hours and single values.
 
-Only ints and doubles count. A property's number that no sample could have, beyond 1e280, does not:
-its sums could overflow.
+Only ints and doubles count, or else only booleans. A property's number that no sample could have,
+beyond 1e280, does not: its sums could overflow.
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
-from sqlalchemy import and_, func
+from sqlalchemy import Double, and_, case, func, literal
 
+from twinledger.dtdl.conversion import Conversion
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import schema
@@ -18,6 +20,8 @@ from twinledger.mirror.reading.sql.lookups import Rows, clamped
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.telemetry import SAMPLE_MAGNITUDE_MAX
 
+TINY: Final = 1e-280
+"""A number below this is not scaled: PostgreSQL refuses a result that underflows."""
 _TOTALS: Final = (("day", DAY_US), ("hour", HOUR_US))
 
 
@@ -40,67 +44,100 @@ class Period(NamedTuple):
         return and_(time_us >= self.from_us, time_us < self.to_us)
 
 
-class Piece(NamedTuple):
-    """Rows of one key for a period, their time, and their count, min, max and sum of numbers."""
+class Source(NamedTuple):
+    """Rows of one key, their time, and their count, min, max and sum of numbers."""
 
     rows: Rows
-    period: Period
     time_us: Sql
     statistics: tuple[Sql, Sql, Sql, Sql]
 
 
-def pieces(
-    view: View, key: str, period: Period, every_us: int = DAY_US, twin_id: str | None = None
-) -> Iterator[Piece]:
-    """Yields pieces that cover a period. No row of them crosses a multiple of `every_us`.
+@dataclass(frozen=True, slots=True)
+class Numbers:
+    """The values of a key that count, as numbers.
 
-    Totals are those of the newest height, so in the past they serve only for a given twin whose
-    series has not changed since.
+    Attributes:
+        view: The view.
+        key: The property or series.
+        boolean: Whether booleans count, as 1 and 0, instead of numbers.
+        conversions: For one twin whose unit changed: from which version each applies, in order.
     """
-    current = is_series(key) and not view.is_past
-    if is_series(key) and view.is_past and twin_id is not None:
-        series = Rows.current(key)
-        current = view.scalar(series.of(twin_id, series.table.c.height <= view.height))
-    lengths = [each for each in _TOTALS if current and every_us % each[1] == 0]
-    return _cut(view, key, period, lengths)
+
+    view: View
+    key: str
+    boolean: bool = False
+    conversions: tuple[tuple[int, Conversion], ...] = ()
+
+    def logged(self) -> tuple[Rows, Sql]:
+        """Returns the rows that count, and the number of each."""
+        rows = Rows.logged(self.view, self.key)
+        column = rows.table.c
+        number: Sql = column.number
+        counts: Sql = number.is_not(None)
+        if self.boolean:
+            counts = column.type == "bool"
+            number = case((column.text == "true", literal(1.0, Double)), else_=0.0)
+        elif not is_series(self.key):
+            counts = func.abs(number) <= SAMPLE_MAGNITUDE_MAX
+        if self.conversions:
+            number = converted(number, column.version, self.conversions)
+        return rows._replace(where=and_(rows.where, counts)), number
+
+    def have_totals(self, twin_id: str | None = None) -> bool:
+        """Returns whether the ledger's totals are those of these numbers.
+
+        They are of the newest height, so in the past they serve only for a given twin whose series
+        has not changed since.
+        """
+        if self.boolean or self.conversions or not is_series(self.key):
+            return False
+        if not self.view.is_past or twin_id is None:
+            return not self.view.is_past
+        series = Rows.current(self.key)
+        return bool(self.view.scalar(series.of(twin_id, series.table.c.height <= self.view.height)))
+
+    def source(self, name: str) -> Source:
+        """Returns the totals of each `day` or `hour`, or for no name the values themselves."""
+        if not name:
+            rows, number = self.logged()
+            statistics = func.count(), func.min(number), func.max(number), func.sum(number)
+            return Source(rows, rows.table.c.time_us, statistics)
+        table = alias(schema.totals, "source")
+        column, series = table.c, self.key.removeprefix(SERIES_PREFIX)
+        where = and_(column.series == series, column.period == name, column.numbers > 0)
+        count, total = func.sum(column.numbers), func.sum(column.sum)
+        figures = count, func.min(column.min), func.max(column.max), total
+        return Source(Rows(table, where), column.from_us, figures)
 
 
-def _cut(
-    view: View, key: str, period: Period, lengths: Sequence[tuple[str, int]]
-) -> Iterator[Piece]:
+def converted(number: Sql, version: Sql, conversions: Sequence[tuple[int, Conversion]]) -> Sql:
+    """Returns a number after the last of the conversions that began no later than its version."""
+    scalable = case((func.abs(number) < TINY, 0.0), else_=number)
+    first, *later = (
+        (version >= since, scalable * float(each.factor) + float(each.offset))
+        for since, each in conversions
+    )
+    return case(*later[::-1], else_=first[1]) if later else first[1]
+
+
+def pieces(period: Period, *, totals: bool) -> list[tuple[str, Period]]:
+    """Returns the pieces that cover a period, each with the name of its `Numbers.source`."""
+    return [*_cut(period, _TOTALS if totals else ())]
+
+
+def _cut(period: Period, lengths: Sequence[tuple[str, int]]) -> Iterator[tuple[str, Period]]:
     if period.from_us >= period.to_us:
         return
     if not lengths:
-        yield _of_values(view, key, period)
+        yield "", period
         return
     (name, length_us), *shorter = lengths
     whole = Period(
         -(-period.from_us // length_us) * length_us, period.to_us // length_us * length_us
     )
     if whole.from_us >= whole.to_us:
-        yield from _cut(view, key, period, shorter)
+        yield from _cut(period, shorter)
         return
-    yield from _cut(view, key, Period(period.from_us, whole.from_us), shorter)
-    yield _of_totals(key, whole, name)
-    yield from _cut(view, key, Period(whole.to_us, period.to_us), shorter)
-
-
-def _of_values(view: View, key: str, period: Period) -> Piece:
-    table, where = Rows.logged(view, key)
-    number = table.c.number
-    if not is_series(key):
-        where = and_(where, func.abs(number) <= SAMPLE_MAGNITUDE_MAX)
-    statistics = func.count(number), func.min(number), func.max(number), func.sum(number)
-    return Piece(Rows(table, where), period, table.c.time_us, statistics)
-
-
-def _of_totals(key: str, period: Period, name: str) -> Piece:
-    table = alias(schema.totals, "of_totals")
-    where = and_(table.c.series == key.removeprefix(SERIES_PREFIX), table.c.period == name)
-    statistics = (
-        func.sum(table.c.numbers),
-        func.min(table.c.min),
-        func.max(table.c.max),
-        func.sum(table.c.sum),
-    )
-    return Piece(Rows(table, where), period, table.c.from_us, statistics)
+    yield from _cut(Period(period.from_us, whole.from_us), shorter)
+    yield name, whole
+    yield from _cut(Period(whole.to_us, period.to_us), shorter)

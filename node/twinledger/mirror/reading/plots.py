@@ -1,0 +1,144 @@
+"""What a picture of a value over time needs: its buckets, its readings, and how they arrived."""
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, tzinfo
+from itertools import islice
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Select, select
+
+from twinledger.dtdl.conversion import SAME
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import arrivals, samples, units
+from twinledger.mirror.reading.answers import Chart, is_series
+from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.view import View
+
+POINTS_MAX: Final = 500
+"""The most readings that are drawn one by one."""
+EXAMINED_MAX: Final = 20_000
+"""The most readings of which each one's arrival is examined."""
+_OVERTAKEN_MAX: Final = 50
+
+
+class Reading(NamedTuple):
+    """A number in its chart's unit, with the marks of a `Sample`."""
+
+    time_us: int
+    number: float
+    recorded_us: int
+    out_of_order: bool = False
+    repeated: bool = False
+
+    @property
+    def late(self) -> bool:
+        """Whether it was recorded more than a day after its time."""
+        return self.recorded_us - self.time_us > arrivals.LATE_US
+
+    @property
+    def irregular(self) -> bool:
+        """Whether it is out of order or repeated."""
+        return self.out_of_order or self.repeated
+
+
+@dataclass(frozen=True, slots=True)
+class Plot:
+    """A chart, and single readings of it.
+
+    Attributes:
+        points: All readings if they are few; else none, and the buckets stand for them.
+        marked: The irregular and the late ones. Without `points`, at most one in each bucket.
+        irregular: The number of irregular readings.
+        late: The number of late ones.
+        examined: False for too many readings. Then only some irregular ones are known.
+    """
+
+    chart: Chart
+    points: tuple[Reading, ...] = ()
+    marked: tuple[Reading, ...] = ()
+    irregular: int = 0
+    late: int = 0
+    examined: bool = True
+
+
+def plot(
+    view: View,
+    twin_id: str,
+    path: str,
+    *,
+    from_us: int | None = None,
+    to_us: int | None = None,
+    zone: tzinfo = UTC,
+    unit: str = "",
+) -> Plot:
+    """Returns the plot of a series or property. It raises as `samples.chart` does."""
+    chart = samples.chart(view, twin_id, path, from_us=from_us, to_us=to_us, zone=zone, unit=unit)
+    count, period = sum(each.count for each in chart.buckets), Period.of(from_us, to_us)
+    if not count:
+        return Plot(chart)
+    examined = count <= EXAMINED_MAX
+    readings = (_every if examined else _overtaken)(view, chart, period)
+    points = readings if len(readings) == count <= POINTS_MAX else []
+    marked = [each for each in readings if each.irregular or each.late]
+    return Plot(
+        chart,
+        tuple(points),
+        tuple(marked if points else _one_in_each_bucket(chart, marked)),
+        sum(each.irregular for each in marked),
+        sum(each.late for each in marked),
+        examined,
+    )
+
+
+def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | None:
+    """Returns the time from which on a path has so many values; None if it has fewer."""
+    key = samples.readable_key(view, view.twin(twin_id), path)
+    if key is None:
+        return None
+    rows = Rows.logged(view, key)
+    times = rows.of(twin_id, rows.table.c.time_us).order_by(rows.table.c.time_us.desc())
+    time_us: int | None = view.scalar(times.offset(count - 1).limit(1))
+    return time_us
+
+
+def _query(view: View, chart: Chart, period: Period) -> Select[Any]:
+    """Returns the query for `arrivals.columns`, the number and the time of recording."""
+    numbers, twin_id, block = Numbers(view, chart.key, chart.boolean), chart.twin_id, schema.blocks
+    used = units.eras_in(numbers, twin_id, units.eras_of(view, twin_id, chart.key), period)
+    numbers, change = units.numbers_in(chart.unit, numbers, twin_id, used)
+    if change != SAME:
+        numbers = replace(numbers, conversions=((0, change),))
+    rows, number = numbers.logged()
+    recorded = select(block.c.time_us).where(block.c.height == rows.table.c.height)
+    query = rows.of(twin_id, *arrivals.columns(rows), number, recorded.scalar_subquery())
+    return query.where(period.includes(rows.table.c.time_us)).order_by(*rows.order())
+
+
+def _every(view: View, chart: Chart, period: Period) -> list[Reading]:
+    rows = view.rows(_query(view, chart, period))
+    marks = arrivals.marks(view, chart.twin_id, chart.key, rows)
+    return [Reading(row[0], row[3], row[4], *mark) for row, mark in zip(rows, marks, strict=True)]
+
+
+def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
+    """Returns a sample out of order from each of the last hours that have one."""
+    if not is_series(chart.key):
+        return []
+    query, readings = _query(view, chart, period).limit(1), []
+    column = query.selected_columns
+    drawn = Period(chart.buckets[0].from_us, chart.buckets[-1].to_us)
+    hours = arrivals.overtaken(view, chart.twin_id, chart.key, drawn)
+    for hour, version in islice(hours, _OVERTAKEN_MAX):
+        if row := view.row(query.where(hour.includes(column.time_us), column.version > version)):
+            readings.append(Reading(row[0], row[3], row[4], out_of_order=True))
+    return readings[::-1]
+
+
+def _one_in_each_bucket(chart: Chart, marked: Sequence[Reading]) -> list[Reading]:
+    """Prefers an irregular reading, and then the one that was recorded last."""
+    ends = [each.to_us for each in chart.buckets]
+    ranked = sorted(marked, key=lambda each: (each.irregular, each.recorded_us))
+    return sorted({bisect_right(ends, each.time_us): each for each in ranked}.values())

@@ -1,0 +1,123 @@
+"""The totals that the ledger keeps of a series, by the hours, days and months of UTC.
+
+Where a zone's day begins within such an hour, the samples of that part are added up instead.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from sqlalchemy import func, select
+
+from twinledger.client.local_time import Steps
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import arrivals, samples, units
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.twins.range_totals import PERIODS_MAX, Totals, combined, covering_keys, of_periods
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesTotals:
+    """The totals that the ledger itself keeps of a series.
+
+    Attributes:
+        totals: Those of the whole range.
+        periods: The months, days, hours and parts of hours that make it up, in order.
+        height: The height at which they were read.
+        buckets: The totals of each day, week or month, if that was asked for.
+    """
+
+    twin_id: str
+    series: str
+    totals: Totals
+    periods: tuple[Totals, ...]
+    height: int
+    buckets: tuple[Totals, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def of_series(
+    view: View,
+    twin_id: str,
+    series: str,
+    from_us: int,
+    to_us: int,
+    *,
+    hourly: bool = False,
+    steps: Steps | None = None,
+) -> SeriesTotals:
+    """Returns the totals of a range that is not empty. Raises ACCESS_DENIED or BAD_REQUEST."""
+    hours = from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US
+    covering_keys(twin_id, series, *hours, hourly=hourly)  # checks the names and the range
+    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
+        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
+        raise LedgerError(Code.ACCESS_DENIED, detail)
+    period = Period(from_us, to_us)
+    ranges = _ranges(period, steps) if steps else []
+    parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
+    buckets = tuple(combined([*_parts(view, twin_id, series, each)]) for each in ranges)
+    whole = combined(parts)
+    texts = warnings(view, twin_id, series, whole)
+    if any(time_us % HOUR_US for each in (period, *ranges) for time_us in each):
+        texts += arrivals.missing_in(view, period)
+    return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts)
+
+
+def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str, ...]:
+    """Returns why the totals of a readable series may not be what was meant."""
+    key, twin = SERIES_PREFIX + series, view.twin(twin_id)
+    if not whole.count:
+        has_series = samples.readable_key(view, twin, key)
+        return () if has_series else samples.unknown_path(twin_id, key)
+    if not whole.numbers:
+        text = f"{key} of {twin_id} has no numbers in this range, so its samples are only counted."
+        return (f"{text} /samples with `every` also adds up booleans.",)
+    eras = units.eras_of(view, twin_id, key)
+    result = "totals are of the numbers as they were recorded; /samples with `every` converts them"
+    return units.change_warning(twin_id, eras[units.index_at(eras, whole.first_version) :], result)
+
+
+def _ranges(period: Period, steps: Steps) -> list[Period]:
+    ranges, from_us = list[Period](), period.from_us
+    while from_us < period.to_us:
+        if len(ranges) == PERIODS_MAX:
+            detail = f"more than {PERIODS_MAX:,} buckets; make them longer or the range shorter"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        ranges.append(Period(from_us, min(steps.around(from_us)[1], period.to_us)))
+        from_us = ranges[-1].to_us
+    return ranges
+
+
+def _parts(
+    view: View, twin_id: str, series: str, period: Period, *, hourly: bool = False
+) -> Iterator[Totals]:
+    from_us, to_us = period
+    start_us = min(from_us + -from_us % HOUR_US, to_us)
+    end_us = max(to_us - to_us % HOUR_US, start_us)
+    if from_us < start_us:
+        yield _of_samples(view, twin_id, series, Period(from_us, start_us))
+    if start_us < end_us:
+        keys = covering_keys(twin_id, series, start_us, end_us, hourly=hourly)
+        yield from of_periods(keys, _records(view, [each.encode() for each in keys]).get)
+    if end_us < to_us:
+        yield _of_samples(view, twin_id, series, Period(end_us, to_us))
+
+
+def _records(view: View, keys: list[bytes]) -> dict[bytes, bytes]:
+    """Reads records in one query, because a local day is made of 24 hours of UTC."""
+    record = schema.records.c
+    return dict(view.rows(select(record.key, record.value).where(record.key.in_(keys))))
+
+
+def _of_samples(view: View, twin_id: str, series: str, period: Period) -> Totals:
+    rows = Rows.logged(view, SERIES_PREFIX + series)
+    number, version = rows.table.c.number, rows.table.c.version
+    figures = func.count(number), func.min(number), func.max(number)
+    total = func.coalesce(func.sum(number), 0.0)
+    query = rows.of(twin_id, func.count(), *figures, total, func.min(version), func.max(version))
+    row = view.row(query.where(period.includes(rows.table.c.time_us)))
+    return Totals(*period, *row) if row[0] else Totals(*period)

@@ -1,0 +1,68 @@
+"""Time zones and added columns in the routes for series."""
+
+import pytest
+
+from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig
+from twinledger.client import operations as op
+
+SAMPLES, TOTALS = "/twins/z-meter/samples/kwh", "/twins/z-meter/totals/kwh"
+SPRING = "from=2025-03-29&to=2025-03-31"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def meter(rig: Rig) -> None:
+    """1 kWh in each hour of 28 to 31 March."""
+    hours = [(DAY_US + (86 * 24 + hour) * HOUR_US, 1.0) for hour in range(96)]
+    if rig.request("/twins/z-meter").status_code == 404:
+        rig.write(
+            op.create_twin("z-meter", model="ZMeter"),
+            op.create_twin("z-office", model="ZOffice", set={"tz": "CET", "desks": 3}),
+            op.record("z-meter", {"kwh": hours}),
+        )
+
+
+@pytest.mark.parametrize(("tz", "sums"), [("Europe/Berlin", [24, 23]), ("Asia/Kolkata", [24, 24])])
+def test_dates_and_days_are_those_of_the_zone(rig: Rig, tz: str, sums: list[int]):
+    for route in (SAMPLES, TOTALS):
+        answer = rig.get(f"{route}?{SPRING}", every="1d", tz=tz)
+        assert [each["sum"] for each in answer["buckets"]] == sums
+    assert rig.get(f"/ranking/kwh?{SPRING}", model="ZMeter", tz=tz)["twins"][0]["sum"] == sum(sums)
+
+
+def test_days_between_midnights_at_an_offset_are_local_and_say_so(rig: Rig):
+    answer = rig.get(f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B02&to=2025-03-31T00:00%2B02")
+    assert ([each["sum"] for each in answer["buckets"]], answer["tz"]) == ([24, 24], "+02:00")
+    assert "tz=Europe/Berlin" in answer["warnings"][0]
+
+
+def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
+    for path in (
+        f"{SAMPLES}?tz=Berlin",
+        f"{SAMPLES}?tz=Europe/Berlin&from=2025-03-30T02:30",
+        f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B01&to=2025-03-31T00:00%2B02",
+        f"{SAMPLES}?increase=true",
+        f"{SAMPLES}?every=1d&to_unit=bushel",
+        f"{TOTALS}?{SPRING}&tz=Asia/Kolkata&proof=true",
+        f"{TOTALS}?{SPRING}&every=1d&proof=true",
+        f"{TOTALS}?from=2025-03-29&to=2025-03-29&tz=Asia/Kolkata",
+    ):
+        assert rig.refusal(path) == (400, "BAD_REQUEST"), path
+
+
+def test_a_file_gains_only_the_columns_that_are_asked_for(rig: Rig):
+    for path, ending in {
+        f"{SAMPLES}?": "version,authors",
+        f"{SAMPLES}?all_columns=true": "recorded_us,late,out_of_order,repeated,unit",
+        f"{SAMPLES}?every=1d": "sum,mean",
+        f"{SAMPLES}?every=1d&all_columns=true&increase=true&tz=UTC": "unit,increase,local_time",
+        "/ranking/kwh?model=ZMeter": "mean,authors",
+        "/ranking/kwh?model=ZMeter&all_columns=true&by=increase": "authors,retired,increase",
+    }.items():
+        header = rig.request(f"{path}&format=csv").text.splitlines()[0]
+        assert header.replace('"', "").endswith(ending)
+
+
+def test_a_property_called_tz_still_filters_a_ranking(rig: Rig):
+    answers = [rig.get("/ranking/desks", model="ZOffice", tz=tz) for tz in ("CET", "UTC")]
+    assert [each["total"] for each in answers] == [1, 0]
+    assert "as a filter" in answers[0]["warnings"][0]

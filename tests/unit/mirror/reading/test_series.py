@@ -1,0 +1,152 @@
+"""Units, counters, booleans and backdated samples in buckets, rankings and plots."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.postgres import DATABASES, empty_database
+from tests.unit.execution.chain import START_US
+from tests.unit.ledger.refusals import refused
+from tests.unit.mirror.mirrored import Mirrored
+from tests.unit.predictions.samples import forecast
+from tests.unit.twins.models.build import model, telemetry
+from twinledger.client import operations as op
+from twinledger.client.local_time import Steps
+from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.predictions import questions
+from twinledger.mirror.reading import plots, ranking, samples, totals
+from twinledger.mirror.reading.answers import Unconverted
+from twinledger.mirror.reading.filters import parse, parse_search
+from twinledger.mirror.reading.view import View
+from twinledger.v1.operation_pb2 import MigrateTwin
+
+T0 = START_US - 30 * DAY_US
+DAYS = Steps(DAY_US)
+METRES, CENTIMETRES, LITRES = "dtmi:utility:Tank;1", "dtmi:utility:Tank;2", "dtmi:utility:Vat;1"
+TANKS = parse([("model", "Tank"), ("subtypes", "true")])
+
+
+def register(model_id: str, level: str, heat: str) -> op.Operation:
+    message = model(model_id, telemetry("level", "double"), telemetry("heat", "double"))
+    message.contents[0].telemetry.unit, message.contents[1].telemetry.unit = level, heat
+    return op.register_model(message)
+
+
+def hourly(*values, start_us: int = T0) -> list:
+    return [(start_us + hour * HOUR_US, value) for hour, value in enumerate(values)]
+
+
+@pytest.fixture(scope="module", params=DATABASES)
+def view(request: pytest.FixtureRequest) -> Iterator[View]:
+    kinds = {"tank": METRES, "old": METRES, "new": CENTIMETRES, "vat": LITRES, "pack": ""}
+    with Mirrored(empty_database(request, request.param)) as mirrored:
+        mirrored.run(
+            register(METRES, "metre", "degreeCelsius"),
+            register(CENTIMETRES, "centimetre", "degreeFahrenheit"),
+            register(LITRES, "litre", "degreeCelsius"),
+            *(op.create_twin(name, model=kind) for name, kind in kinds.items()),
+            op.record("tank", {"level": hourly(1.0, 2.0)}),
+            op.record("old", {"level": hourly(3.0), "heat": hourly(30.0, 30.0)}),
+            op.record("new", {"level": hourly(90.0), "heat": hourly(68.0, 50.0)}),
+            op.record("vat", {"level": hourly(5.0)}),
+            op.record("pack", {"soh": [(T0 + n * DAY_US, 99.0) for n in range(31)]}),
+            op.record("pack", {"on": hourly(True, False, True, True), "heat": hourly(1.0)}),
+            op.record("pack", {"kwh": hourly(100.1, 100.3, 0.5), "mode": hourly("idle")}),
+            op.create_twin("seer", set={"prediction": forecast({T0 + DAY_US: 2.0}).to_value()}),
+            op.retire_twin("old"),
+        )
+        mirrored.run(op.Operation(migrate_twin=MigrateTwin(twin_id="tank", model=CENTIMETRES)))
+        mirrored.run(
+            op.record("tank", {"level": hourly(250.0, start_us=T0 + DAY_US)}),
+            op.record("pack", {"soh": [(T0 + HOUR_US, 65.0)]}),
+        )
+        with mirrored.database.reading(None) as connection:
+            yield View.open(connection, "utility/admin", 0)
+
+
+def test_a_ranking_converts_to_the_unit_of_most_twins_and_marks_the_retired(view: View):
+    result = ranking.rank(view, "level", TANKS, by=ranking.Statistic.MIN)
+    assert [(each.id, each.min, each.retired) for each in result.twins] == [
+        ("old", 300, True),
+        ("tank", 100, False),
+        ("new", 90, False),
+    ]
+    assert "all figures are in centimetre" in result.warnings[-1]
+    assert result.twins[0].unconverted == Unconverted(("metre",), 3, 3, 3, 3)
+    assert result.twins[2].unconverted is None
+
+
+def test_a_sum_of_temperatures_has_the_offset_of_each(view: View):
+    result = ranking.rank(view, "heat", TANKS, unit="degreeCelsius")
+    assert [(t.id, t.mean, t.sum) for t in result.twins] == [("old", 30, 60), ("new", 15, 30)]
+
+
+def test_units_that_do_not_convert_are_refused_and_a_missing_one_is_named(view: View):
+    with refused(Code.UNIT_MISMATCH):
+        ranking.rank(view, "level")
+    with refused(Code.UNIT_MISMATCH):
+        ranking.rank(view, "heat", unit="kelvin")
+    with refused(Code.UNIT_MISMATCH):
+        samples.chart(view, "pack", "heat", unit="kelvin")
+    assert "1 of the twins give no unit" in ranking.rank(view, "heat").warnings[-1]
+
+
+def test_values_from_before_a_migration_keep_their_unit_or_are_converted(view: View):
+    listed = samples.page(view, "tank", "level").items
+    assert [(each.value, each.unit) for each in listed[1:]] == [(2, "metre"), (250, "centimetre")]
+    chart = samples.chart(view, "tank", "level", steps=DAYS, increase=True)
+    assert [(each.sum, each.increase) for each in chart.buckets] == [(300, 100), (250, 50)]
+    for to_us, numbers in ((None, [100, 200, 250]), (T0 + 1, [100])):
+        assert [p.number for p in plots.plot(view, "tank", "level", to_us=to_us).points] == numbers
+    assert (
+        "as they were recorded" in totals.of_series(view, "tank", "level", 0, START_US).warnings[0]
+    )
+
+
+def test_a_forecast_is_compared_with_readings_in_its_own_unit(view: View):
+    card = questions.score(view, "seer")
+    assert card.forecast is not None
+    assert (card.unit, card.forecast.mae) == ("metre", 0.5)
+
+
+def test_a_counter_that_falls_began_again_at_zero(view: View):
+    chart = samples.chart(view, "pack", "kwh", steps=Steps(HOUR_US), increase=True)
+    assert [each.increase for each in chart.buckets] == [0, 0.2, 0.5]
+    assert "fell once" in chart.warnings[0]
+
+
+def test_booleans_count_as_one_and_zero(view: View):
+    chart = samples.chart(view, "pack", "on", steps=DAYS, increase=True)
+    assert (chart.boolean, chart.buckets[0].increase, chart.warnings) == (True, 1, ())
+    assert chart.buckets[0].mean == ranking.rank(view, "on").twins[0].mean == 0.75
+
+
+def test_a_misspelt_series_and_one_of_texts_are_not_silently_empty(view: View):
+    assert "sho" in samples.page(view, "pack", "sho").warnings[0]
+    for series in ("sho", "mode"):
+        assert series in samples.chart(view, "pack", series).warnings[0]
+        assert series in totals.of_series(view, "pack", series, T0, START_US).warnings[0]
+    assert "no numbers" in ranking.rank(view, "mode").warnings[0]
+    assert not samples.chart(view, "pack", "soh", to_us=T0).warnings
+
+
+@pytest.mark.parametrize(("points_max", "examined_max"), [(32, 32), (31, 32), (9, 31)])
+def test_a_backdated_sample_is_marked_among_few_and_many(
+    view: View, monkeypatch: pytest.MonkeyPatch, points_max: int, examined_max: int
+):
+    monkeypatch.setattr(plots, "POINTS_MAX", points_max)
+    monkeypatch.setattr(plots, "EXAMINED_MAX", examined_max)
+    plot = plots.plot(view, "pack", "soh")
+    (backdated,) = (each for each in plot.marked if each.irregular)
+    assert (backdated.time_us, backdated.number, backdated.late) == (T0 + HOUR_US, 65, True)
+    assert backdated.recorded_us == samples.page(view, "pack", "soh").items[1].recorded_us
+    assert (bool(plot.points), plot.examined) == (points_max == 32, examined_max == 32)
+    assert plots.plot(view, "pack", "soh", to_us=T0 + 2 * HOUR_US).irregular == 1
+
+
+def test_the_latest_values_are_those_of_the_path_and_the_twins_in_question(view: View):
+    assert ranking.latest_us(view, "level", TANKS, None, None) == T0 + DAY_US
+    assert ranking.latest_us(view, "level", parse_search("id=vat"), T0 + 1, None) is None
+    assert plots.time_of_recent(view, "pack", "soh", 3) == START_US - 2 * DAY_US
+    assert plots.time_of_recent(view, "pack", "kwh", 4) is None
