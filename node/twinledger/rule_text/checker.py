@@ -134,9 +134,7 @@ class _Checker:
         nodes = list(nodes_of(condition))
         if series := next((each for each in nodes if each.read.startswith("telemetry/")), None):
             fault = f"a require sees only the latest sample of {print_path(series.read)}"
-            effect = (
-                "a backdated sample, or one that is not the newest of its batch, passes it"
-            )
+            effect = "a backdated sample, or one that is not the newest of its batch, passes it"
             self._report.pitfall(series, f"{fault}: {effect}")
         tested = {node.arguments[0].read for node in nodes if node.call == "has"}
         for node in nodes:

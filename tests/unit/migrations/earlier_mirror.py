@@ -32,11 +32,12 @@ def downgrade(url: str, version: int) -> None:
     }
     for statement in (
         "CREATE TABLE kept AS SELECT * FROM samples",
-        *(f"DROP VIEW {name}" for name in (*views, "samples")),
+        *(f"DROP VIEW {name}" for name in (*views, "samples", "v_typed_values")),
         *(f"DROP TABLE {table.name}" for table in schema.ADDED_IN),
         str(CreateTable(schema.samples).compile(dialect=dialect)) + "WITHOUT ROWID" * is_sqlite,
         "INSERT INTO samples SELECT * FROM kept",
         "DROP TABLE kept",
+        "DROP INDEX contents_by_path",
         *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in without_mark.items()),
         f"UPDATE mirror SET schema_version = {version}",
     ):

@@ -24,7 +24,8 @@ KILLED_WHILE_COPYING = """
 import logging, os, signal, sys
 from tests.unit.mirror.database.story import opened
 from twinledger.mirror.database.migrations import v7_series_ids
-v7_series_ids.ROWS_IN_A_STATEMENT = 1
+from twinledger.files import migration
+v7_series_ids.ROWS_IN_A_STATEMENT, migration._LOG_EVERY_PERCENT = 1, 0
 log = logging.getLogger("twinledger.files.migration")
 log.setLevel(logging.INFO)
 log.addFilter(lambda line: "(2 of " in line.getMessage() and os.kill(os.getpid(), signal.SIGKILL))
@@ -64,7 +65,7 @@ def test_every_sample_is_kept_and_the_mirror_goes_on(database_url, version, monk
         assert ask(database_url, SAMPLES) == before
         writer.append(story().blocks[3:])
         assert check(database).findings == ()
-    assert f"(1 of {len(before)})" in caplog.text
+    assert " % (" in caplog.text
 
 
 def test_before_the_migration_a_check_works_and_questions_are_refused(database_url):
@@ -192,3 +193,22 @@ def test_a_trigger_on_samples_is_not_dropped_with_the_table(tmp_path):
     with refused(Code.DATABASE_MIGRATION_BLOCKED) as caught:
         migrate(url)
     assert "the trigger alarm" in caught.value.detail
+
+
+def test_typed_values_are_granted_only_to_readers_of_all_their_sources(server):
+    whole, partial = as_role(server, "reads_all"), as_role(server, "reads_no_series")
+    execute(server, "GRANT SELECT ON properties, series, twins TO reads_all")
+    execute(server, "GRANT SELECT ON properties, twins TO reads_no_series")
+    migrate(server)
+    for name in ("typed_values", "v_typed_values"):
+        assert (15,) in ask(whole, f"SELECT int64 FROM {name}")
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            ask(partial, f"SELECT * FROM {name}")
+
+
+def test_a_damaged_record_does_not_keep_the_database_from_its_repair(tmp_path, caplog):
+    url = earlier(f"sqlite:///{tmp_path}/mirror.sqlite")
+    execute(url, "UPDATE records SET value = x'00' WHERE CAST(key AS TEXT) LIKE '%reported/starts'")
+    with opened(url) as (database, _):
+        assert {each.in_state for each in check(database).findings} == {True}
+    assert "mirror check --repair" in caplog.text

@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Annotated, Any, Final, Literal
@@ -19,6 +19,9 @@ from twinledger.mirror.web.origins import is_encrypted
 
 JSON: Final = "application/json"
 BYTES: Final = "application/octet-stream"
+WARNINGS_HEADER: Final = "Twinledger-Warnings"
+_WARNINGS_LENGTH_MAX: Final = 2_000
+"""Proxies commonly allow 4 KiB for all headers of an answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +90,14 @@ async def page_answer(request: Request, page: Page[Any]) -> Response:
     response = await json_answer(replace(page, next=following))
     response.headers["Link"] = f'<{following}>; rel="next"'
     return response
+
+
+def warnings_header(warnings: Sequence[str]) -> dict[str, str]:
+    """Returns the header for an answer whose body has no room for warnings: a list in JSON."""
+    kept, rest = list(warnings), list[str]()
+    while len(json.dumps(kept)) > _WARNINGS_LENGTH_MAX:
+        kept, rest = kept[:-1], ["There are more warnings; ask for JSON to read them."]
+    return {WARNINGS_HEADER: json.dumps(kept + rest)} if warnings else {}
 
 
 def attachment(stem: str, suffix: str) -> dict[str, str]:

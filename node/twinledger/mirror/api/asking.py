@@ -112,7 +112,7 @@ def _check_times(request: Request) -> None:
             detail = f"{name}: {text} lies in 1970; in microseconds write {text.ljust(16, '0')}"
             raise LedgerError(Code.BAD_REQUEST, detail)
     from_us, to_us = (time_of(name, parameters.get(name)) for name in ("from", "to"))
-    if from_us is not None and to_us is not None and from_us > to_us:
+    if from_us is not None and to_us is not None and from_us > to_us and "tz" not in parameters:
         raise LedgerError(Code.BAD_REQUEST, "from is later than to")
 
 
@@ -139,16 +139,28 @@ def _filter(name: str, description: str, schema: dict[str, Any]) -> dict[str, An
 
 FILTERS: Final = {
     "parameters": [
-        _filter("model", "Only twins of this model.", {"type": "string"}),
+        _filter("model", "Only twins of exactly this model.", {"type": "string"}),
+        _filter(
+            "subtypes",
+            "With `model`: also its subtypes and later versions. It may be a short name then.",
+            {"type": "boolean"},
+        ),
         _filter("owner", "Only twins of this member.", {"type": "string"}),
         _filter("id", "Only twins whose id contains this text.", {"type": "string"}),
+        _filter(
+            filters.SEARCH,
+            "Only twins with this text in their id or in a property.",
+            {"type": "string"},
+        ),
         _filter("retired", "Only retired twins, or only others.", {"type": "boolean"}),
         _filter(
             "conditions",
             "Any other parameter tests a value: `PATH=VALUE` or `PATH.OPERATOR=VALUE`, such as"
             f" `pressure.gt=5`. The operators are {', '.join(filters.Operator)}. A path is a"
             " reported property, or else the last sample of a series; `reported/`, `desired/` or"
-            " `telemetry/` before it says which.",
+            " `telemetry/` before it says which. It also reaches the fields of objects and the"
+            " members of lists. A value is a number, with or without a unit, a time, a text, `true`"
+            " or `false`; `in` takes several, between commas.",
             {"type": "object", "additionalProperties": {"type": "string"}},
         )
         | {"style": "form", "explode": True, "example": {"pressure.gt": "5"}},

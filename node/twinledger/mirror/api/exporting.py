@@ -16,7 +16,7 @@ from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import attachment, json_answer, page_answer
+from twinledger.mirror.api.answering import attachment, json_answer, page_answer, warnings_header
 from twinledger.mirror.api.asking import After, Asking
 from twinledger.mirror.api.tables import Column, Csv, Parquet
 from twinledger.mirror.reading.answers import Page
@@ -100,7 +100,7 @@ class _ListOptions:
         async def begin() -> Response:
             first = await read(min(self.limit or PAGE_MAX, PAGE_MAX), self.after)
             writer = await asyncio.to_thread(_WRITERS[self.form], columns)
-            return _File(writer, self._pages(first, read), stem, first.height)
+            return _File(writer, self._pages(first, read), stem, first)
 
         return InTurn(asking.mirror.exports, asking.identity, begin)
 
@@ -136,30 +136,35 @@ ListOptions = Annotated[_ListOptions, Depends(_list_options)]
 async def whole_answer(
     form: str, content: Any, stem: str, columns: Sequence[Column], items: Sequence[Any]
 ) -> Response:
-    """Answers with a record that has a `height`, or with its bounded list as a file."""
+    """Answers with a record that has `height` and `warnings`, or with its list as a file."""
     if form == "json":
         return await json_answer(content)
 
     def write() -> Response:
         writer = _WRITERS[form](columns)
-        headers = _headers(writer, stem, content.height)
+        headers = _headers(writer, stem, content)
         return Response(writer.write(items) + writer.finish(), 200, headers, writer.media_type)
 
     return await asyncio.to_thread(write)
 
 
-def _headers(writer: Csv | Parquet, stem: str, height: int) -> dict[str, str]:
-    return attachment(f"{stem}-{height}", writer.suffix) | {HEIGHT_HEADER: str(height)}
+def _headers(writer: Csv | Parquet, stem: str, answer: Any) -> dict[str, str]:
+    named = attachment(f"{stem}-{answer.height}", writer.suffix)
+    return named | {HEIGHT_HEADER: str(answer.height)} | warnings_header(answer.warnings)
 
 
 class _File(StreamingResponse):
     """An export that is sent while it is read."""
 
     def __init__(
-        self, writer: Csv | Parquet, pages: AsyncIterator[Sequence[Any]], stem: str, height: int
+        self,
+        writer: Csv | Parquet,
+        pages: AsyncIterator[Sequence[Any]],
+        stem: str,
+        first: Page[Any],
     ) -> None:
         self._writer = writer
-        super().__init__(self._parts(pages), 200, _headers(writer, stem, height), writer.media_type)
+        super().__init__(self._parts(pages), 200, _headers(writer, stem, first), writer.media_type)
 
     async def _parts(self, pages: AsyncIterator[Sequence[Any]]) -> AsyncIterator[bytes]:
         async for items in pages:

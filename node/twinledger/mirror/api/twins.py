@@ -9,7 +9,13 @@ from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import ProofOptions, describe, json_answer, json_text
+from twinledger.mirror.api.answering import (
+    ProofOptions,
+    describe,
+    json_answer,
+    json_text,
+    warnings_header,
+)
 from twinledger.mirror.api.asking import (
     FILTERS,
     Asker,
@@ -23,7 +29,16 @@ from twinledger.mirror.api.asking import (
 from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving, vouching
-from twinledger.mirror.reading import contents, details, filters, history, menus, twins
+from twinledger.mirror.reading import (
+    contents,
+    details,
+    filters,
+    history,
+    menus,
+    path_values,
+    twins,
+    warnings,
+)
 from twinledger.mirror.reading.answers import (
     HistoryEntry,
     ListedTwin,
@@ -34,6 +49,7 @@ from twinledger.mirror.reading.answers import (
     Value,
 )
 from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.sql import selecting
 from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])
@@ -72,7 +88,10 @@ async def list_twins(
     at: At = None,
 ) -> Response:
     """Returns the twins that match a filter."""
-    named = [condition.path for condition in asker.where.conditions]
+    where = asker.where
+    if any(condition.as_path for condition in where.conditions):
+        where = await asker.ask(selecting.resolved, where, at=at)
+    named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
     table = (*_OWN_COLUMNS, *_value_columns(paths))
@@ -118,13 +137,17 @@ async def get_value(
     at: At = None,
     time: Time = None,
 ) -> Response:
-    """Returns one property, or the last sample of a series.
+    """Returns one property, a field of it, or the last sample of a series.
 
     The proof of a current value discloses nothing else. That of an earlier one is the transaction
     that wrote it. A private value is there for its readers, without a proof.
     """
-    keys = filters.keys_of(path)
-    value = await asker.ask(details.one_value, twin, keys, at=at, time_us=time_of("time", time))
+    keys, time_us = filters.keys_of(path), time_of("time", time)
+    value = await asker.ask(details.one_value, twin, keys, at=at, time_us=time_us)
+    value = value or await asker.ask(path_values.of_twin, twin, path, time_us, at=at)
+    if isinstance(value, path_values.Field) and options.wanted:
+        detail = f"{value.whole.path} was written whole, so only all of it has a proof"
+        raise LedgerError(Code.BAD_REQUEST, detail)
     if value is None:
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
     if isinstance(value, Content):
@@ -175,7 +198,11 @@ async def get_update(
 @router.get("/quantities", **describe(list[Quantity]), openapi_extra=FILTERS)
 async def list_quantities(asker: FilteringAsker) -> Response:
     """Returns the properties and series that the twins of a filter have, with their units."""
-    return await json_answer(await asker.ask(menus.quantities, asker.where))
+    quantities = await asker.ask(menus.quantities, asker.where)
+    notes = await asker.ask(warnings.of_filter, asker.where, is_empty=not quantities)
+    response = await json_answer(quantities)
+    response.headers.update(warnings_header(notes))
+    return response
 
 
 @router.get("/models-in-use", **describe(list[ModelInUse]))

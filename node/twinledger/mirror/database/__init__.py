@@ -5,5 +5,6 @@ their columns), `connecting` with `failures` (SQLite or PostgreSQL), `position` 
 readers). Then `blocks` (the input) and `writing`, which derives rows with `state_rows`,
 `history_rows` and `changes`, completes them with `stored_changes`, and stores them with
 `state_tables`, `series_ids` and `bulk`. Last `checking` with `findings`; it shares `roots` with the
-writer. `subtrees` keeps the hashes that tiles need.
+writer. `subtrees` keeps the hashes that tiles need, and `typed_values` the form of a value that
+filters compare.
 """

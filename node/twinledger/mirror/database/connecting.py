@@ -71,7 +71,7 @@ class Database:
             pool_pre_ping=path is None,
             hide_parameters=True,
         )
-        event.listen(self._readers, "before_cursor_execute", _refuse_when_late)
+        event.listen(self._readers, "before_cursor_execute", refuse_when_late)
 
     @classmethod
     def open(cls, url: str | Path) -> Database:
@@ -252,7 +252,7 @@ def _server_process(driver: Any) -> int:
     return int(process)
 
 
-def _refuse_when_late(connection: Connection, *_statement: object) -> None:
+def refuse_when_late(connection: Connection, *_statement: object) -> None:
     """Ends a question of many short statements, none of which the database would interrupt."""
     deadline = connection.get_execution_options().get("deadline")
     if deadline is not None and time.monotonic() > deadline:

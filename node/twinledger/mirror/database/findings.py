@@ -2,7 +2,7 @@
 
 import sqlite3
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
@@ -113,7 +113,7 @@ class Findings:
             self._scratch.execute("DELETE FROM rows")
 
 
-def streamed(connection: Connection, query: Executable) -> Iterator[list[Any]]:
+def streamed(connection: Connection, query: Executable) -> Generator[list[Any], None, None]:
     """Yields the rows of a query, a few at a time."""
     with connection.execute(query, execution_options={"yield_per": _STREAMED_ROWS}) as result:
         yield from map(list, result.partitions())

@@ -142,6 +142,21 @@ series: Final = _table(
     Index("series_by_number", "name", "number", "twin_id"),
     _by_text("series_by_text", "name"),
 )
+typed_values: Final = _table(
+    "typed_values",
+    _key("twin_id"),
+    _key("key"),  # reported/PATH, desired/PATH or telemetry/SERIES
+    _key("field"),
+    _key("position", Integer),
+    _required("sort_key"),
+    _required("type"),
+    Column("number", Double),
+    Column("int64", BigInteger),
+    Column("instant_us", BigInteger),
+    Column("text", _NAME),
+    Column("folded", _NAME),
+    Index("typed_values_in_order", "key", "field", "sort_key", "twin_id"),
+)
 # Only the records of private values and files. Nothing of their bytes may be in any table.
 contents: Final = _table(
     "contents",
@@ -153,6 +168,7 @@ contents: Final = _table(
     _required("provider"),
     _required("erased", Boolean),
     *_origin(),
+    Index("contents_by_path", "path"),
 )
 content_holders: Final = _table(
     "content_holders",
@@ -390,7 +406,7 @@ subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level 
 )
 
 STATE_TABLES: Final = (
-    *(twins, properties, relationships, series, totals, rules, models, members),
+    *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
 )
@@ -398,7 +414,7 @@ HISTORY_TABLES: Final = (
     *(blocks, transactions, updates, changes),
     *(series_ids, sample_rows, firings, subtrees),
 )
-ADDED_IN: Final = {series_ids: 7, sample_rows: 7}
+ADDED_IN: Final = {series_ids: 7, sample_rows: 7, typed_values: 7}
 """The first version of each table that a database of release 1.0.0 lacks."""
 
 

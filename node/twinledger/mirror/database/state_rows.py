@@ -20,6 +20,7 @@ from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.typed_values import typed_rows
 from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.content.records import CONTENTS, Content
@@ -96,6 +97,19 @@ def _relationship(_key: Values, raw: bytes) -> list[Values]:
 def _series(_key: Values, raw: bytes) -> list[Values]:
     *span, origin, _, value = split_leaf(SERIES_FORM, raw)
     return [(*span, *columns(value), *origin_columns(Origin.read(origin)))]
+
+
+def _typed_property(key: Values, raw: bytes) -> list[Values]:
+    return typed_rows(key[1], split_leaf(PROPERTY_FORM, raw)[-1])
+
+
+def _series_key(name: str) -> Values:
+    twin_id, _, series = name.partition("/")
+    return twin_id, f"telemetry/{series}"
+
+
+def _typed_sample(key: Values, raw: bytes) -> list[Values]:
+    return typed_rows(key[1], split_leaf(SERIES_FORM, raw)[-1])
 
 
 def _content(key: Values, raw: bytes) -> list[Values]:
@@ -225,9 +239,15 @@ def _votes(key: Values, raw: bytes) -> list[Values]:
 
 PROJECTIONS: Final = {
     TWINS: (Projection(schema.twins, _whole, _twin),),
-    PROPERTIES: (Projection(schema.properties, _parts(3), _property),),
+    PROPERTIES: (
+        Projection(schema.properties, _parts(3), _property),
+        Projection(schema.typed_values, _parts(2), _typed_property),
+    ),
     RELATIONSHIPS: (Projection(schema.relationships, _parts(3), _relationship),),
-    TELEMETRY: (Projection(schema.series, _parts(2), _series),),
+    TELEMETRY: (
+        Projection(schema.series, _parts(2), _series),
+        Projection(schema.typed_values, _series_key, _typed_sample),
+    ),
     CONTENTS: (
         Projection(schema.contents, _parts(2), _content),
         Projection(schema.content_holders, _parts(2), _holders),

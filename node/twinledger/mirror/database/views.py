@@ -29,6 +29,9 @@ VIEWS: Final = {
     "v_series": """twin_id, model, owner, name, count, TIME(earliest_us) AS earliest,
         TIME(latest_us) AS latest, type, number, text, json, authors, retired AS twin_retired
         FROM series JOIN twins USING (twin_id)""",
+    "v_typed_values": """twin_id, model, owner, key || field AS full_key, position, type, number,
+        int64, TIME(instant_us) AS instant, instant_us, text, folded, retired AS twin_retired
+        FROM typed_values JOIN twins USING (twin_id)""",
     # PostgreSQL refuses a quotient that underflows; 5e-324 is the least double.
     "v_totals": f"""twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
         max, sum, CASE WHEN abs(sum) < numbers * CAST('5e-324' AS DOUBLE PRECISION) THEN 0.0

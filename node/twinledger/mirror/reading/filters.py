@@ -2,6 +2,7 @@
 
     model=M  owner=O  retired=true  id=TEXT     the twin's own fields; `id` is a part of the id
     PATH=V   PATH.OPERATOR=V                    its values
+    *.contains=TEXT                             its id, or any text in its properties
 
 A bare PATH means the reported property or, where a twin has none, the last sample of that series.
 ``reported/PATH``, ``desired/PATH`` and ``telemetry/PATH`` mean exactly one of them, so
@@ -13,11 +14,11 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple
 
 from twinledger.client.typed_times import parse_time, relative_time
 from twinledger.ledger import json_form, names
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import Section
@@ -31,10 +32,20 @@ _FIELDS: Final = ("id", "model", "owner", "retired")
 UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
 _TERM: Final = re.compile(
     r'(?P<name>[^\s=<>!~]+)\s*(?P<sign>[<>!]=|[=<>~])\s*(?P<value>"(?:[^"\\]|\\.)*"|\S*)'
-    r"|(?P<word>\S+)"
+    r'|"(?P<phrase>[^"]+)"|(?P<word>\S+)'
 )
+_LISTED: Final = re.compile(r'( *"(?:[^"\\]|\\.)*" *|[^,]*),')
+_SHORT_WORD: Final = re.compile(r"[!-~]{1,2}")
+SEARCH: Final = "*.contains"
+"""The parameter for a word of a search. No path has a star."""
 
-Operand: TypeAlias = bool | int | float | str
+
+class Operand(NamedTuple):
+    """A value to compare with, and its text as it was typed, but without quotes."""
+
+    value: bool | int | float | str | Timestamp
+    text: str = ""
+    is_quoted: bool = False
 
 
 class Operator(StrEnum):
@@ -46,6 +57,7 @@ class Operator(StrEnum):
     GTE = "gte"
     LT = "lt"
     LTE = "lte"
+    IN = "in"
     CONTAINS = "contains"
     EXISTS = "exists"
 
@@ -59,11 +71,17 @@ _SIGNS: Final = {"=": "", "!=": ".ne", ">": ".gt", ">=": ".gte", "<": ".lt", "<=
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A test of the value at a path. Numbers are compared with numbers, texts with texts."""
+    """A test of the value at a path.
+
+    Attributes:
+        operands: One, unless the operator is `in`.
+        as_path: Its other meaning, if ``.in`` may be the end of a path.
+    """
 
     path: str
     operator: Operator
-    operand: Operand
+    operands: tuple[Operand, ...]
+    as_path: "Condition | None" = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +91,7 @@ class Filter:
     Attributes:
         id_parts: Texts that the id contains, in any case.
         subtypes: Whether `model` includes its subtypes and later versions, and may be a short name.
+        words: Texts that the id or a property contains, in any case.
     """
 
     model: str | None = None
@@ -81,6 +100,7 @@ class Filter:
     id_parts: tuple[str, ...] = ()
     conditions: tuple[Condition, ...] = ()
     subtypes: bool = False
+    words: tuple[str, ...] = ()
 
 
 EVERY_TWIN: Final = Filter()
@@ -104,13 +124,15 @@ def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
     for name, text in pairs:
         if len(text) > _TEXT_LENGTH_MAX:
             raise _refusal(name, f"a value has at most {_TEXT_LENGTH_MAX:,} characters")
-        if name == "subtypes" and has_model:
+        if name == "subtypes" and has_model and text in ("true", "false"):
             result = replace(result, subtypes=_truth(name, text))
+        elif name == SEARCH:
+            result = replace(result, words=(*result.words, _storable(name, text)))
         elif name in _FIELDS:
             result = _with_field(result, name, _storable(name, text))
         else:
             result = replace(result, conditions=(*result.conditions, _condition(name, text)))
-        if len(result.conditions) + len(result.id_parts) > CONDITIONS_MAX:
+        if len(result.conditions) + len(result.id_parts) + len(result.words) > CONDITIONS_MAX:
             raise LedgerError(Code.BAD_FILTER, f"it has more than {CONDITIONS_MAX} conditions")
     return result
 
@@ -118,16 +140,17 @@ def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
 def search_terms(text: str) -> list[tuple[str, str]]:
     """Returns the pairs of a search such as ``pump flow>5 status="on hold"``, for `parse`.
 
-    A bare word is a part of the id. ``~`` stands for `contains`. Raises BAD_FILTER.
+    A bare word is a part of the id or, unless it is very short, of a text. ``~`` stands for
+    `contains`. Raises BAD_FILTER.
     """
     if len(text) > _TEXT_LENGTH_MAX:
         raise LedgerError(Code.BAD_FILTER, f"it has more than {_TEXT_LENGTH_MAX:,} characters")
     pairs = []
     for term in _TERM.finditer(text):
-        if term["word"]:
-            pairs.append(("id", term["word"]))
+        if word := term["word"] or term["phrase"]:
+            pairs.append(("id" if _SHORT_WORD.fullmatch(word) else SEARCH, word))
         elif term["name"] in _FIELDS and term["sign"] == "=" and term["value"].startswith('"'):
-            pairs.append((term["name"], str(_operand(term["name"], term["value"]))))
+            pairs.append((term["name"], _operand(term["name"], term["value"]).text))
         else:
             pairs.append((term["name"] + _SIGNS[term["sign"]], term["value"]))
     return pairs
@@ -135,7 +158,13 @@ def search_terms(text: str) -> list[tuple[str, str]]:
 
 def parse_search(text: str) -> Filter:
     """Reads the text of a search box (see `search_terms`), or raises BAD_FILTER."""
-    return parse(search_terms(text))
+    return parse(with_subtypes(search_terms(text)))
+
+
+def with_subtypes(pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Returns pairs whose model includes its subtypes, unless they say otherwise."""
+    given = {name for name, _ in pairs}
+    return [*pairs, ("subtypes", "true")] if "model" in given and "subtypes" not in given else pairs
 
 
 def time_of(name: str, text: str | None) -> int | None:
@@ -174,13 +203,25 @@ def _condition(name: str, text: str) -> Condition:
     keys_of(path)
     operator = Operator(ending)
     if operator is Operator.EXISTS:
-        return Condition(path, operator, _truth(name, text))
+        return Condition(path, operator, (Operand(_truth(name, text)),))
+    if operator is Operator.IN:
+        return _one_of(path, name, text)
     operand = _operand(name, text)
-    if operator is Operator.CONTAINS and not isinstance(operand, str):
-        operand = text
-    if isinstance(operand, bool) and operator not in (Operator.EQ, Operator.NE):
+    has_order = operator not in (Operator.EQ, Operator.NE, Operator.CONTAINS)
+    if isinstance(operand.value, bool) and has_order:
         raise _refusal(name, "true and false have no order")
-    return Condition(path, operator, operand)
+    return Condition(path, operator, (operand,))
+
+
+def _one_of(path: str, name: str, text: str) -> Condition:
+    """Reads operands between commas. In brackets, they are never one value of the path `name`."""
+    in_brackets = text.startswith("[") and text.endswith("]")
+    listed = _LISTED.findall(f"{text[1:-1] if in_brackets else text},")
+    operands = tuple(_operand(name, each.strip()) for each in listed)
+    if in_brackets or len(name.rpartition("/")[2]) > names.SEGMENT_LENGTH_MAX:
+        return Condition(path, Operator.IN, operands)
+    as_path = Condition(name, Operator.EQ, (_operand(name, text),))
+    return Condition(path, Operator.IN, operands, as_path)
 
 
 def _operand(name: str, text: str) -> Operand:
@@ -188,14 +229,17 @@ def _operand(name: str, text: str) -> Operand:
     try:
         json.loads(text, parse_int=str)  # only the syntax matters here
     except (ValueError, RecursionError):
-        return _storable(name, text)
+        return Operand(_storable(name, text), text)
     try:
         value = json_form.value_from_json(json_form.parse(text))
     except LedgerError as error:
-        raise _refusal(name, error.message.removesuffix(".")) from None
-    if not isinstance(value, bool | int | float | str):
-        raise _refusal(name, "only numbers, texts, true and false can be compared")
-    return _storable(name, value) if isinstance(value, str) else value
+        reason = f"{error.message.removesuffix('.')}; a text goes in double quotes"
+        raise _refusal(name, reason) from None
+    if isinstance(value, str):
+        return Operand(_storable(name, value), value, is_quoted=True)
+    if not isinstance(value, bool | int | float | Timestamp):
+        raise _refusal(name, "only numbers, times, texts, true and false can be compared")
+    return Operand(value, text)
 
 
 def _storable(name: str, text: str) -> str:

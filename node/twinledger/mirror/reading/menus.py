@@ -12,9 +12,7 @@ from typing import Any, Final
 
 from sqlalchemy import FromClause, Select, func, select, true
 
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import chain, model_scope
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
@@ -44,20 +42,6 @@ def models_in_use(view: View) -> tuple[ModelInUse, ...]:
     """Returns the models of visible twins, the most used first."""
     models, used = Models(view), twins_by_model(view)[:MODELS_MAX]
     return tuple(ModelInUse(model, models.label(model), twins) for model, twins in used)
-
-
-def refuse_short_model_name(view: View, where: Filter) -> None:
-    """Raises BAD_FILTER if a filter that matched nothing has a model's name instead of its id."""
-    if not where.model:
-        return
-    used = [model for model, _ in twins_by_model(view)]
-    if where.model in used:
-        return
-    for model in used:
-        stem = model.partition(";")[0].casefold()
-        if model.startswith("dtmi:") and where.model.casefold() in (stem, stem.rpartition(":")[2]):
-            detail = f"no twin has the model {excerpt(where.model)}, but some have {model}"
-            raise LedgerError(Code.BAD_FILTER, printable(detail, 500))
 
 
 def twins_by_model(view: View) -> list[tuple[str, int]]:

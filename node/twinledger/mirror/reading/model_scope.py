@@ -5,7 +5,7 @@ from sqlalchemy import select
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filters import Filter
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.family import family
+from twinledger.twins.models.family import Families
 
 
 def wanted(view: View, where: Filter) -> frozenset[str] | None:
@@ -17,9 +17,10 @@ def wanted(view: View, where: Filter) -> frozenset[str] | None:
 
 def family_of(view: View, name: str) -> frozenset[str]:
     """Returns a model or the models of a short name, with subtypes and later versions."""
+    return view.once(Families, lambda: Families(parents(view))).of(name)
 
-    def find() -> frozenset[str]:
-        rows = view.rows(select(schema.models.c.model_id, schema.models.c.extends))
-        return family(name, {model_id: extends.split() for model_id, extends in rows})
 
-    return view.once(("family", name), find)
+def parents(view: View) -> dict[str, list[str]]:
+    """Returns the models that each registered model extends directly."""
+    query = select(schema.models.c.model_id, schema.models.c.extends)
+    return view.once(parents, lambda: {model: each.split() for model, each in view.rows(query)})

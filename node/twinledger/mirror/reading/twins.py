@@ -1,19 +1,20 @@
 """Lists of twins, one twin, and one value of many twins."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
-from sqlalchemy import and_, func, select, union_all
+from sqlalchemy import and_, select
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading import path_values, warnings
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
-from twinledger.mirror.reading.menus import refuse_short_model_name
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -42,52 +43,51 @@ def page(
     Args:
         view: The view.
         where: The filter.
-        sort: ``id`` or a path; with ``-`` before it, descending. Numbers come first, then texts by
-            their first 64 characters, then twins with neither.
+        sort: ``id`` or a path; with ``-`` before it, descending. Numbers come first, then times,
+            truth values, texts by their first 64 characters in any case, and all other twins.
         columns: The paths whose values are wanted.
         limit: The size of the page.
         after: The previous page's `next`.
 
     Raises:
-        LedgerError: BAD_FILTER, BAD_CURSOR or BAD_REQUEST.
+        LedgerError: BAD_FILTER, BAD_CURSOR, BAD_REQUEST or UNIT_MISMATCH.
     """
     check_limit(limit)
     if len(columns) > COLUMNS_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {COLUMNS_MAX} columns")
     paging = Paging.resume(view, after, (where, sort), *sorting.POSITION_TYPES)
-    keys = {path: Selection.of(paging.view, where).keys(path) for path in columns}
     start = sorting.Position(*paging.position) if paging.position else None
     positions = sorting.following(paging.view, where, sort, start, limit + 1)
     listed, last = split(positions, limit, tuple)
-    if not listed and after is None:
-        refuse_short_model_name(view, where)
-    return paging.page([*_listed(paging.view, [each.twin_id for each in listed], keys)], last)
+    items = [*_listed(paging.view, [each.twin_id for each in listed], columns)]
+    if after:
+        return paging.page(items, last)
+    blank = [path for path in columns if not items or any(path not in t.values for t in items)]
+    notes = warnings.of_list(view, where, sort.removeprefix("-"), blank, is_empty=not items)
+    return replace(paging.page(items, last), warnings=notes)
 
 
 def following(view: View, where: Filter, after_id: str, limit: int) -> list[ListedTwin]:
     """Returns the first twins whose ids follow a text, for a list with cursors of its own."""
-    start = sorting.Position(sorting.Stage.OTHERS, 0.0, "", after_id)
+    start = sorting.Position(sorting.UNORDERED, after_id)
     positions = sorting.following(view, where, "id", start, limit)
-    return [*_listed(view, [each.twin_id for each in positions], {})]
+    return [*_listed(view, [each.twin_id for each in positions], ())]
 
 
 def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
     """Returns the number of twins that meet a filter, but no more than `most`."""
     check_limit(most, INT_MAX, "most")
-    ids = union_all(*(part.ids() for part in Selection.parts(view, where)))
-    return int(view.scalar(select(func.count()).select_from(ids.limit(most).subquery())))
+    return Selection.of(view, where).count(most)
 
 
 def among(view: View, where: Filter, twin_ids: Sequence[str]) -> set[str]:
-    """Returns those of some twins that meet a filter, or raises BAD_FILTER."""
+    """Returns those of some twins that meet a filter."""
     twin_id = alias(schema.twins, "among").c.twin_id
-    query = select(twin_id).where(Selection.of(view, where).includes(twin_id))
+    query = select(twin_id).where(Selection.of(view, where, twin_ids).includes(twin_id))
     matching = set[str]()
     for first in range(0, len(twin_ids), _IDS_PER_QUERY):
         batch = twin_ids[first : first + _IDS_PER_QUERY]
         matching.update(each for (each,) in view.rows(query.where(twin_id.in_(batch))))
-    if not matching:
-        refuse_short_model_name(view, where)
     return matching
 
 
@@ -113,7 +113,7 @@ def values_at(
         limit: The most twins.
     """
     check_limit(limit, POINTS_MAX)
-    selection, moment = Selection.of(view, where), Moment.of(view, time_us)
+    selection, moment = Selection.of(view, where, twin_ids), Moment.of(view, time_us)
     twin = alias(schema.twins, "values_at")
     if twin_ids is None:
         chosen = selection.of_twins(twin, selection.narrowest(POINTS_MAX))
@@ -146,9 +146,7 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
     return [rows.of(twin_id, column).scalar_subquery() for column in columns]
 
 
-def _listed(
-    view: View, ids: Sequence[str], columns: dict[str, tuple[str, ...]]
-) -> Iterator[ListedTwin]:
+def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:
     moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), fetching.Models(view)
     fields = [
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
@@ -156,15 +154,13 @@ def _listed(
     ]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
-    wanted = [key for keys in columns.values() for key in keys]
-    by_key = {key: fetching.readable_values(moment, ids, key) for key in wanted}
+    by_path = {path: path_values.of_twins(moment, ids, path) for path in columns}
     for twin_id in ids:
         version, model, owner, retired = rows[twin_id]
         chosen = {
-            path: models.described(model, by_key[key][twin_id])
-            for path, keys in columns.items()
-            for key in reversed(keys)
-            if twin_id in by_key[key]
+            path: models.described(model, values[twin_id])
+            for path, values in by_path.items()
+            if twin_id in values
         }
-        rights.confirm(view, twin_id, (value.key for value in chosen.values()))
+        rights.confirm(view, twin_id, (path_values.stored(each).key for each in chosen.values()))
         yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen)

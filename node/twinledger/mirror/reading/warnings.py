@@ -1,21 +1,205 @@
-"""Says where an answer about a filter's twins may not be what its asker meant."""
+"""Says where an answer about a filter's twins may not be what its asker meant.
 
-from twinledger.mirror.reading.filters import Filter, keys_of
-from twinledger.mirror.reading.menus import refuse_short_model_name
+No warning and no refusal depends on a twin or a value that the reader may not see.
+"""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import Final
+
+from sqlalchemy import select
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind
+from twinledger.mirror.reading import declarations, model_scope, operand_checks
+from twinledger.mirror.reading.filters import EVERY_TWIN, SEARCH, Filter, Operator
+from twinledger.mirror.reading.menus import twins_by_model
+from twinledger.mirror.reading.predicates import Predicate
+from twinledger.mirror.reading.sql import rights, typed_lookups
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
+from twinledger.twins.models.family import abbreviated_by
+
+_NAMED_MAX: Final = 10
+_LENGTH_MAX: Final = 2_000
+_GUESSED_OPERATOR: Final = re.compile(r"\.|_(?:[gl][te]e?|ne|in|like)$")
+_HINTS: Final = {
+    **dict.fromkeys(("q", "query", "search"), f" To search ids and texts, write {SEARCH}=TEXT."),
+    "subtypes": " As a parameter it is true or false, and goes with model.",
+}
 
 
 def of_filter(view: View, where: Filter, *paths: str, is_empty: bool) -> tuple[str, ...]:
-    """Returns the warnings for an answer about a filter's twins, or raises BAD_FILTER.
+    """Returns the warnings for an answer about a filter's twins.
 
     Args:
         view: The view.
         where: The filter.
-        paths: Other paths that the question names, such as the one that it ranks by.
+        paths: The properties or series whose history the question reads, as a ranking does.
         is_empty: Whether the answer has no twin.
+
+    Raises:
+        LedgerError: BAD_FILTER or UNIT_MISMATCH.
     """
+    scope = _scope(view, where)
+    notes = [*_of_filter(view, where, is_empty=is_empty)]
     for path in paths:
-        keys_of(path)
-    if is_empty and not where.subtypes:
-        refuse_short_model_name(view, where)
-    return ()
+        notes += _of_unknown(scope, path)
+        table = alias(schema.typed_values, "warnings")
+        inside = [each.rows(table) for each in typed_lookups.in_use(view, path) if each.field]
+        if any(_has_row(scope, table.c.twin_id, table.c.key, each) for each in inside):
+            notes.append(
+                f"Twins are left out that have {path} inside an object that was written whole. "
+                f"A list with sort=-{path} has their newest values."
+            )
+    return _finished(notes)
+
+
+def of_list(
+    view: View, where: Filter, sort: str, blank: Sequence[str], *, is_empty: bool
+) -> tuple[str, ...]:
+    """Like `of_filter`, for a list by `sort` in which some twins lack the columns `blank`."""
+    scope = _scope(view, where)
+    notes = [*_of_filter(view, where, is_empty=is_empty)]
+    if sort != "id":
+        notes += chain(_of_unknown(scope, sort), _of_cut(scope, sort))
+        notes += _of_sorting(Selection.of(view, where), sort)
+    for path in blank:
+        notes += chain(_of_unknown(scope, path), _of_split(scope, path))
+    return _finished(notes)
+
+
+def _finished(notes: Iterable[str]) -> tuple[str, ...]:
+    return tuple(printable(each, _LENGTH_MAX) for each in dict.fromkeys(notes))
+
+
+def _scope(view: View, where: Filter) -> Selection:
+    return Selection.of(view, replace(where, conditions=()))
+
+
+def _of_filter(view: View, where: Filter, *, is_empty: bool) -> Iterator[str]:
+    selection, scope = Selection.of(view, where), _scope(view, where)
+    if where.model:
+        yield from _of_model(view, where.model, subtypes=where.subtypes, is_empty=is_empty)
+    if is_empty and where.owner is not None:
+        names = select(schema.members.c.name).union(select(schema.removed_members.c.name))
+        if (where.owner,) not in view.rows(names):
+            yield f"There is no member {excerpt(where.owner)}."
+    if is_empty and where.words:
+        table = alias(schema.typed_values, "warnings").c
+        if _has_row(
+            _scope(view, replace(where, words=())), table.twin_id, table.key, table.position < 0
+        ):
+            yield f"Of a large list or object, at most the first {ITEMS_MAX:,} items are searched."
+    operand_checks.require_units(scope, selection)
+    meanings = zip(where.conditions, selection.where.conditions, selection.predicates, strict=True)
+    for written, condition, predicate in meanings:
+        path = condition.path
+        if path != written.path:
+            yield f"{path} is read as a path, which twins have. The operator is {path}=[A,B]."
+        yield from operand_checks.of_condition(scope, condition, predicate, is_empty=is_empty)
+        yield from _of_cut(scope, path)
+        if is_empty or (predicate.negated and not predicate.comparisons):
+            yield from _of_unknown(scope, path)
+        else:
+            yield from _of_private(scope, path)
+        if predicate.comparisons:
+            yield from _of_split(scope, path)
+
+
+def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Iterator[str]:
+    others = model_scope.family_of(view, name) - {name}
+    if not is_empty and (subtypes or not others):
+        return
+    used, registered = dict(twins_by_model(view)), model_scope.parents(view)
+    left_out = others if view.is_past else others & used.keys()
+    if not (others or name in used or name in registered):
+        yield f"There is no model {excerpt(name)}, and no twin that you may see has that label."
+    if subtypes or not left_out:
+        return
+    advice = "add subtypes=true to include them"
+    if not (meant := abbreviated_by(name, registered)):
+        yield f"Twins of subtypes and later versions are left out: {_some(left_out)}; {advice}."
+    elif is_empty and name not in used and used.keys() & meant:
+        detail = f"no twin has the model {excerpt(name)}, but some have {_some(left_out)}; {advice}"
+        raise LedgerError(Code.BAD_FILTER, printable(detail, _LENGTH_MAX))
+    else:
+        yield f"{name} is a free label here. Twins of {_some(left_out)} are left out; {advice}."
+
+
+def _of_unknown(scope: Selection, path: str) -> Iterator[str]:
+    """Yields a warning if a path is private, or if neither models nor visible twins have it."""
+    view, of_models = scope.view, replace(scope, where=EVERY_TWIN)
+    if private := [*_of_private(scope, path)]:
+        yield from private
+    elif not (declarations.of_path(view, path, scope.models) or _is_held(of_models, path)):
+        owners = "No model" if scope.models is None else "Neither this model"
+        twins = "and no twin" if scope.models is None else "nor a twin of it"
+        hint = _HINTS.get(path, "")
+        if _GUESSED_OPERATOR.search(path):
+            hint = f" A field follows a slash, and an operator a dot: {', '.join(Operator)}."
+        yield f"{owners} {twins} that you may see has {path}.{hint}"
+
+
+def _of_private(scope: Selection, path: str) -> Iterator[str]:
+    content = alias(schema.contents, "warnings").c
+    is_there = content.path.in_([key for key, _ in typed_lookups.sources_of(path)])
+    if _has_row(scope, content.twin_id, content.path, is_there & ~content.erased):
+        yield f"Some twins keep {path} private. Lists and filters do not see private values."
+
+
+def _is_held(scope: Selection, path: str) -> bool:
+    if (
+        scope.view.visibility.whole
+        and scope.models is None
+        and typed_lookups.in_use(scope.view, path)
+    ):
+        return True
+    return bool(scope.having(Predicate(path)).count(1))
+
+
+def _of_cut(scope: Selection, path: str) -> Iterator[str]:
+    for outer, _ in typed_lookups.sources_of(path):
+        may_be_cut = Kind.CUT in operand_checks.kinds_to_try(scope, outer, is_empty=False)
+        if may_be_cut and scope.having(Predicate.of_kind(outer, Kind.CUT)).count(1):
+            yield f"Some twins have so much at {outer} that at most {ITEMS_MAX:,} items are seen."
+
+
+def _of_split(scope: Selection, path: str) -> Iterator[str]:
+    table = alias(schema.typed_values, "warnings").c
+    if typed_lookups.is_split(scope.view, path) and _has_row(
+        scope, table.twin_id, table.key, typed_lookups.below(table.key, path)
+    ):
+        yield f"Some twins have the object {path} field by field; name a field, as in {path}/NAME."
+
+
+def _of_sorting(scope: Selection, path: str) -> Iterator[str]:
+    yield from operand_checks.of_order(scope, path)
+    kinds = set(operand_checks.kinds_to_try(scope, path, is_empty=False)) - {Kind.NULL, Kind.CUT}
+    if len(kinds) > 1 or not kinds.issubset(ORDERED_KINDS):
+        kinds = {each for each in kinds if scope.having(Predicate.of_kind(path, each)).count(1)}
+    if len(kinds) > 1 or not kinds.issubset(ORDERED_KINDS):
+        yield (
+            f"The values at {path} have no common order. Numbers come first, then times, truth "
+            "values and texts; lists and objects follow by id."
+        )
+    if units := scope.units(path):
+        with_unit = frozenset(model for each in units.values() for model in each)
+        if replace(scope, excluded=with_unit).having(Predicate.of_kind(path, Kind.NUMBER)).count(1):
+            yield f"Numbers at {path} that have no unit are sorted as {min(units)}."
+
+
+def _has_row(scope: Selection, twin_id: Sql, key: Sql, where: Sql) -> bool:
+    """Returns whether a selected twin has a readable row in a state table."""
+    query = select(twin_id).where(where, scope.includes(twin_id))
+    return scope.view.row(query.where(rights.reads(scope.view, twin_id, key)).limit(1)) is not None
+
+
+def _some(models: Collection[str]) -> str:
+    more = len(models) - _NAMED_MAX
+    return ", ".join(sorted(models)[:_NAMED_MAX]) + (f" and {more:,} more" if more > 0 else "")

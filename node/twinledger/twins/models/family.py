@@ -40,20 +40,32 @@ def family(name: str, parents: Mapping[str, Iterable[str]]) -> frozenset[str]:
             always in the result, since twins may have it as a free label.
         parents: The models that each registered model extends directly.
     """
-    stem, version = _split(name)
-    members = {name, *abbreviated_by(name, parents)}
-    if version:
-        members.update(e for e in parents if _split(e)[0] == stem and _split(e)[1] > version)
-    children = defaultdict[str, list[str]](list)
-    for model_id, extended in parents.items():
-        for parent in extended:
-            children[parent].append(model_id)
-    unvisited = list(members)
-    while unvisited:
-        new = set(children[unvisited.pop()]) - members
-        members |= new
-        unvisited += new
-    return frozenset(members)
+    return Families(parents).of(name)
+
+
+class Families:
+    """The registered models, arranged to find many families."""
+
+    def __init__(self, parents: Mapping[str, Iterable[str]]) -> None:
+        self._children = defaultdict[str, list[str]](list)
+        self._namesakes = defaultdict[str, list[str]](list)
+        for model_id, extended in parents.items():
+            self._namesakes[short_name(model_id).casefold()].append(model_id)
+            for parent in extended:
+                self._children[parent].append(model_id)
+
+    def of(self, name: str) -> frozenset[str]:
+        """Returns the `family` of a name."""
+        (stem, version), alike = _split(name), self._namesakes[short_name(name.casefold())]
+        members = {name, *abbreviated_by(name, alike)}
+        if version:
+            members.update(e for e in alike if _split(e)[0] == stem and _split(e)[1] > version)
+        unvisited = list(members)
+        while unvisited:
+            new = set(self._children[unvisited.pop()]) - members
+            members |= new
+            unvisited += new
+        return frozenset(members)
 
 
 def _split(model_id: str) -> tuple[str, tuple[int, ...]]:

@@ -37,6 +37,10 @@ TAMPERED = {
     "properties": ("UPDATE properties SET number = 16 WHERE number = 15", "pump reported starts"),
     "relationships": ("UPDATE relationships SET target_id = 'sea'", "pump feeds sea"),
     "series": ("DELETE FROM series WHERE name = 'mode'", "pump mode"),
+    "typed_values": (
+        "UPDATE typed_values SET int64 = 16 WHERE key = 'reported/starts'",
+        "pump reported/starts  0",
+    ),
     "contents": (
         f"INSERT INTO contents VALUES ('pump', 'file/a', 1, '00', '', 'c', FALSE, {ORIGIN})",
         "pump file/a",

@@ -48,8 +48,8 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
             assert (list(result.keys()), bool(result.all())) == (names, True), view
     answers = [rows(filled, query) for query in examples("Questions", "sql")]
     assert all(answers)
-    assert answers[5] == [("tank", "dtmi:utility:Tank;1", "utility")]
-    assert ("reported/starts", "6") in answers[4]
+    assert answers[6] == [("tank", "dtmi:utility:Tank;1", "utility")]
+    assert ("reported/starts", "6") in answers[5]
 
 
 @pytest.mark.full

@@ -18,13 +18,22 @@ from tests.unit.mirror.reading.world import READERS, TWINS, World, is_number, wa
 from twinledger.client.local_time import Steps
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, origin_from_message
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import history, menus, overview, ranking, samples, twins
+from twinledger.mirror.reading import (
+    history,
+    menus,
+    operand_checks,
+    overview,
+    ranking,
+    samples,
+    twins,
+)
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filters import EVERY_TWIN, keys_of, parse_search
 from twinledger.mirror.reading.sql import rights, selecting, sorting
@@ -78,9 +87,11 @@ def sort_key(part: Any) -> tuple[int, Any]:
     value = None if part is None else part.value
     if is_number(value):
         return 0, value
-    if isinstance(value, bool | str):
-        return 1, str(value).lower() if isinstance(value, bool) else value[:64]
-    return 2, 0
+    if isinstance(value, Timestamp):
+        return 1, value.us
+    if isinstance(value, bool):
+        return 2, value
+    return (3, value.lower()[:64]) if isinstance(value, str) else (4, 0)
 
 
 @pytest.mark.parametrize("few", [1, 1_000], ids=["by walking", "by index"])
@@ -90,6 +101,7 @@ def test_pages_of_a_filtered_sorted_list_are_those_of_the_first_pages_height(
     monkeypatch.setattr(selecting, "FEW", few)
     monkeypatch.setattr(sorting, "FEW_TO_SORT", few)
     monkeypatch.setattr(sorting, "WALK", 1)
+    monkeypatch.setattr(operand_checks, "of_condition", lambda *_, **__: ())  # refuses nothing
     for choices, reader, height in cases(world, 13 + (few > 1)):
         text = " ".join(choices.sample(SEARCHES[:-7], 1) + choices.sample(SEARCHES[-7:], 1))
         where = parse_search(choices.choice([text, *text.split(), ""]))

@@ -5,7 +5,6 @@ import pytest
 from tests.unit.mirror.database.story import refused
 from twinledger.ledger.errors import Code
 from twinledger.mirror.reading.filters import (
-    Condition,
     Filter,
     Operator,
     keys_of,
@@ -19,7 +18,7 @@ from twinledger.mirror.reading.filters import (
     [
         ("pressure.gt", "5", "pressure", Operator.GT, 5),
         ("serial", '"5"', "serial", Operator.EQ, "5"),
-        ("serial.contains", "5", "serial", Operator.CONTAINS, "5"),
+        ("serial.contains", "5", "serial", Operator.CONTAINS, 5),
         ("state", "'; DROP TABLE twins", "state", Operator.EQ, "'; DROP TABLE twins"),
         ("desired/on.ne", "true", "desired/on", Operator.NE, True),
         ("motor.v2", "1.5", "motor.v2", Operator.EQ, 1.5),
@@ -29,16 +28,29 @@ from twinledger.mirror.reading.filters import (
 )
 def test_a_parameter_is_a_path_an_operator_and_a_typed_value(name, text, path, operator, operand):
     (condition,) = parse([(name, text)]).conditions
-    assert condition == Condition(path, operator, operand)
-    assert type(condition.operand) is type(operand)
+    assert (condition.path, condition.operator) == (path, operator)
+    assert [repr(each.value) for each in condition.operands] == [repr(operand)]
+
+
+@pytest.mark.parametrize("text", ['5, "a,b",true ,on hold,"7"', '[5,"a,b",true,on hold,"7"]'])
+def test_in_takes_values_between_commas(text):
+    (condition,) = parse([("state.in", text)]).conditions
+    assert [each.value for each in condition.operands] == [5, "a,b", True, "on hold", "7"]
 
 
 def test_a_search_means_what_the_same_parameters_mean():
     search = (
         'pump model="a b" owner=city retired=false flow >= 5 state!="on hold" name~x level.lt=2'
     )
-    pairs = [("flow.gte", "5"), ("state.ne", "on hold"), ("name.contains", "x"), ("level.lt", "2")]
-    assert parse_search(search) == Filter("a b", "city", False, ("pump",), parse(pairs).conditions)
+    pairs = [
+        ("flow.gte", "5"),
+        ("state.ne", '"on hold"'),
+        ("name.contains", "x"),
+        ("level.lt", "2"),
+    ]
+    conditions, words = parse(pairs).conditions, ("pump", "hall 2")
+    expected = Filter("a b", "city", False, ("7",), conditions, subtypes=True, words=words)
+    assert parse_search(f'{search} 7 "hall 2"') == expected
 
 
 def test_a_bare_path_means_a_property_or_else_a_series_and_a_section_means_only_itself():

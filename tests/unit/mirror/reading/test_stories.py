@@ -77,7 +77,7 @@ def test_a_migration_changes_a_type_from_its_height_on_and_is_no_new_reading(dat
 
 
 def test_a_models_name_in_place_of_its_id_is_answered_with_the_id(database: Database):
-    short = parse_search("model=tank")
+    short = parse_search("model=tank subtypes=false")
     with viewed(database) as view:
         with pytest.raises(LedgerError, match=TANK):
             twins.page(view, short)
@@ -109,8 +109,8 @@ def test_a_cursor_is_refused_if_it_is_damaged_or_of_another_question(database: D
 
     with viewed(database) as view:
         cursor = twins.page(view, sort="flow", limit=1).next or ""
-        assert twins.page(view, sort="flow", after=forged(5, "z")).items
-        changes = [(0, 6), (0, 99), (0, -1), (2, 2**70), (3, float("nan")), (3, "1"), (5, "\0")]
+        assert twins.page(view, sort="flow", after=forged(3, "z")).items
+        changes = [(0, 6), (0, 99), (0, -1), (2, 2**70), (3, float("nan")), (3, 1), (4, "\0")]
         for after in (cursor[:-3], "é", "W10", "W1tb" * 400, *(forged(*c) for c in changes)):
             with refused(Code.BAD_CURSOR):
                 twins.page(view, sort="flow", after=after)

@@ -88,7 +88,7 @@ class World:
             and all(
                 getattr(where, n) in (None, getattr(twin, n)) for n in ("model", "owner", "retired")
             )
-            and all(part.lower() in twin.twin_id.lower() for part in where.id_parts)
+            and all(part.lower() in twin.twin_id.lower() for part in where.id_parts + where.words)
             and all(
                 _passes(self.part(reader, height, twin.twin_id, c.path), c)
                 for c in where.conditions
@@ -195,14 +195,16 @@ def is_number(value: object) -> bool:
 
 
 def _passes(part: Any, condition: Condition) -> bool:
-    operand: Any = condition.operand
+    operand: Any = condition.operands[0].value
     if condition.operator == "exists" or part is None:
         return condition.operator == "exists" and (part is not None) == operand
-    value = part.value
+    value = part.value[0] if type(part.value) is list else part.value
     if not (type(value) is type(operand) or (is_number(value) and is_number(operand))):
         return condition.operator == "ne"
     if condition.operator == "contains":
         return operand.lower() in value.lower()
+    if type(value) is str:
+        value, operand = (value.lower(), value), (operand.lower(), operand)
     order = {"gt": value > operand, "lt": value < operand, "eq": value == operand}
     passes = order | {"ne": not order["eq"], "gte": not order["lt"], "lte": not order["gt"]}
     return bool(passes[condition.operator])

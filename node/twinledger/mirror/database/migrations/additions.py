@@ -8,13 +8,15 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Connection, Row, exc, text
+from sqlalchemy import Connection, exc, text
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
 _DETAIL_LENGTH_MAX: Final = 1_000
 _HAS_DEPENDENTS: Final = "2BP01"
+_SQLITE: Final = {"name": "TEXT", "double": "DOUBLE", "end": " WITHOUT ROWID"}
+_POSTGRESQL: Final = {"name": 'TEXT COLLATE "C"', "double": "DOUBLE PRECISION", "end": ""}
 _LOST_WITH_A_TABLE: Final = """
     SELECT 'the trigger ' || tgname FROM pg_trigger
         WHERE tgrelid = to_regclass(:name) AND NOT tgisinternal
@@ -47,6 +49,11 @@ class DependentView(NamedTuple):
 def run(connection: Connection, statement: str) -> None:
     """Runs a statement in which no character stands for a parameter."""
     connection.exec_driver_sql(statement, execution_options={"no_parameters": True})
+
+
+def create(connection: Connection, template: str) -> None:
+    """Runs a definition with the database's words for ``{name}``, ``{double}`` and ``{end}``."""
+    run(connection, template.format(**_SQLITE if _is_sqlite(connection) else _POSTGRESQL))
 
 
 def require_unused(connection: Connection, *names: str) -> None:
@@ -129,11 +136,23 @@ def copy_rights(connection: Connection, source: str, target: str) -> None:
             run(connection, f"GRANT {what} ON {target} TO {role} {option}")
 
 
+def keep_readers_of(connection: Connection, sources: Sequence[str], target: str) -> None:
+    """Takes a new table or view from each role that may not read the whole of all its sources."""
+    if _is_sqlite(connection):
+        return
+    secured = "SELECT 1 FROM pg_class WHERE oid = to_regclass(:name) AND relrowsecurity"
+    for source in sources:
+        grants = [] if _rows(connection, secured, source) else _rows(connection, _GRANTS, source)
+        readers = {g.role for g in grants if g.privilege_type == "SELECT" and not g.column}
+        for role in {grant.role for grant in _rows(connection, _GRANTS, target)} - readers:
+            run(connection, f"REVOKE ALL ON {target} FROM {role}")
+
+
 def _is_sqlite(connection: Connection) -> bool:
     return connection.dialect.name == "sqlite"
 
 
-def _rows(connection: Connection, query: str, name: str) -> Sequence[Row[Any]]:
+def _rows(connection: Connection, query: str, name: str) -> Sequence[Any]:
     return connection.execute(text(query), {"name": name}).all()
 
 

@@ -1,4 +1,4 @@
-"""Version 7: series have ids, and views say which twins are retired."""
+"""Version 7: series have ids, values can be compared, and views mark retired twins."""
 # ruff: noqa: S608 - only constants of this module become part of a statement
 
 from typing import Final
@@ -6,9 +6,16 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Migration, Progress
+from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.v7_series_ids import give_series_ids
+from twinledger.mirror.database.migrations.v7_typed_values import (
+    create_typed_values,
+    fill_typed_values,
+)
 from twinledger.mirror.database.views import replace_view
 
+_ROWS: Final = """SELECT sample_count,
+    (SELECT count(*) FROM properties) + (SELECT count(*) FROM series) FROM mirror"""
 _TIME: Final = "TIME(coalesce(observed_at_us, block_time_us)) AS time"
 _SOURCE: Final = "authors, TIME(block_time_us) AS block_time, height, transaction_id"
 _RETIRED: Final = "(SELECT retired FROM twins WHERE twins.twin_id = {})"
@@ -42,8 +49,14 @@ def _mark_retired_twins(connection: Connection) -> None:
 
 
 def _run(connection: Connection, progress: Progress) -> None:
-    _mark_retired_twins(connection)  # first, because it is quick and may be refused
-    give_series_ids(connection, progress)
+    # Whatever may be refused comes before the long copies.
+    _mark_retired_twins(connection)
+    create_typed_values(connection)
+    additions.require_unused(connection, "contents_by_path")
+    additions.run(connection, "CREATE INDEX contents_by_path ON contents (path)")
+    samples, values = connection.exec_driver_sql(_ROWS).one()
+    give_series_ids(connection, lambda done: progress(done, samples + values))
+    fill_typed_values(connection, lambda done: progress(samples + done, samples + values))
 
 
-MIGRATION: Final = Migration("series get ids, and views mark retired twins", _run)
+MIGRATION: Final = Migration("series get ids, and filters know types", _run)

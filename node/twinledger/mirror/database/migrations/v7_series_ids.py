@@ -3,11 +3,11 @@
 
 import logging
 import re
+from collections.abc import Callable
 from typing import Final
 
 from sqlalchemy import Connection, text
 
-from twinledger.files.migration import Progress
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.additions import run
@@ -25,8 +25,6 @@ _TABLES: Final = (
         text {name}, json TEXT, height BIGINT NOT NULL,
         PRIMARY KEY (series_id, time_us, version, position)){end}""",
 )
-_SQLITE: Final = {"name": "TEXT", "double": "DOUBLE", "end": " WITHOUT ROWID"}
-_POSTGRESQL: Final = {"name": 'TEXT COLLATE "C"', "double": "DOUBLE PRECISION", "end": ""}
 _VIEW: Final = """CREATE VIEW samples AS SELECT twin_id, series, time_us, version, position, type,
         number, text, json, r.height FROM series_ids JOIN sample_rows r USING (series_id)"""
 _KEY: Final = "twin_id, series, time_us, version, position"
@@ -39,14 +37,14 @@ _NAME_COLUMN: Final = re.compile(r"""["`\[]?\b(?:twin_id|series)\b["`\]]?""", re
 _logger = logging.getLogger(__name__)
 
 
-def give_series_ids(connection: Connection, progress: Progress) -> None:
+def give_series_ids(connection: Connection, progress: Callable[[int], None]) -> None:
     """Moves the samples to the new tables. Whatever can refuse that does so before the copy."""
     is_sqlite = connection.dialect.name == "sqlite"
     additions.require_unused(connection, "series_ids", "series_ids_by_id", "sample_rows", _OLD)
     additions.require_replaceable(connection, "samples")
     indexes = additions.indexes_on(connection, "samples")
     for statement in _TABLES:
-        run(connection, statement.format(**_SQLITE if is_sqlite else _POSTGRESQL))
+        additions.create(connection, statement)
     if is_sqlite:  # its views know a table only by name
         _copy(connection, "samples", progress)
         run(connection, "DROP TABLE samples")
@@ -64,9 +62,8 @@ def give_series_ids(connection: Connection, progress: Progress) -> None:
         _carry_over(connection, definition)
 
 
-def _copy(connection: Connection, old: str, progress: Progress) -> None:
+def _copy(connection: Connection, old: str, progress: Callable[[int], None]) -> None:
     """Numbers the series in the order of the old key, so the new table grows at its end."""
-    total = connection.scalar(text("SELECT sample_count FROM mirror"))
     run(
         connection,
         f"""INSERT INTO series_ids SELECT twin_id, series,
@@ -88,7 +85,7 @@ def _copy(connection: Connection, old: str, progress: Progress) -> None:
     done, after = 0, {"twin_id": "", "series": "", "time_us": 0, "version": 0, "position": 0}
     while count := connection.execute(copy, after).rowcount:
         done += count
-        progress(done, total)
+        progress(done)
         after = connection.execute(last_copied).one()._asdict()
 
 

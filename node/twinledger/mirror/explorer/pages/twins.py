@@ -7,11 +7,12 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer import claims, elements, frame, verifying, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import consortium, filters, menus, twins
+from twinledger.mirror.explorer.vocabulary import Vocabulary
+from twinledger.mirror.reading import consortium, filters, menus, model_scope, path_values, twins
 from twinledger.mirror.reading.answers import (
     ListedTwin,
     ModelInUse,
@@ -42,24 +43,32 @@ class Menus(NamedTuple):
 
 def load_menus(view: View, model: str) -> Menus:
     """Returns the choices of a form, given the chosen model or an empty text."""
-    quantities = menus.most_held(view, filters.parse([("model", model)] if model else []))
+    quantities = menus.most_held(
+        view, filters.parse(filters.with_subtypes([("model", model)] if model else []))
+    )
     ordered = sorted(
         quantities[:_OPTIONS_MAX], key=lambda each: (not is_series(each.key), each.key)
     )
     owners: list[str] = [member.name for member in consortium.current(view).members]
-    return Menus(menus.models_in_use(view), owners, ordered)
+    used = menus.models_in_use(view)
+    counts = {each.model: each.twins for each in used}
+    with_subtypes = tuple(
+        replace(each, twins=sum(counts.get(m, 0) for m in model_scope.family_of(view, each.model)))
+        for each in used[:_OPTIONS_MAX]
+    )
+    return Menus(with_subtypes, owners, ordered)
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
     """Returns the filter of the page's address, as pairs for `filters.parse` and for REST."""
     pairs = [(name, visit.parameter(name)) for name in ("model", "owner") if visit.parameter(name)]
-    return pairs + filters.search_terms(visit.parameter("q"))
+    return filters.with_subtypes(pairs + filters.search_terms(visit.parameter("q")))
 
 
 def _model_names(choices: Menus) -> dict[str, str]:
-    """Returns each model's short name, or its id where that is ambiguous, with its count."""
-    models = [each for each in choices.models[:_OPTIONS_MAX] if each.model]
-    names = [words.model(each.model) for each in models]
+    """Returns each model's name, or its id where that is ambiguous, with its count."""
+    models = [each for each in choices.models if each.model]
+    names = [each.label or words.model(each.model) for each in models]
     return {
         each.model: f"{name if names.count(name) == 1 else each.model} ({each.twins:,})"
         for each, name in zip(models, names, strict=True)
@@ -107,6 +116,7 @@ class _Listing(NamedTuple):
     total: int
     columns: list[str]
     terms: list[tuple[str, str]]
+    models: dict[str, Vocabulary]
 
 
 def _listing(
@@ -120,7 +130,8 @@ def _listing(
     # Its few small values need no allowance, with which some twins could spoil it for everybody.
     brief = replace(view.briefly(), allowance=Allowance(items=INT_MAX))
     page = twins.page(brief, where, sort=sort, columns=columns, limit=_PAGE, after=after)
-    return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms)
+    models = vocabulary.of_models(view, (twin.model for twin in page.items))
+    return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms, models)
 
 
 async def show(visit: Visit) -> None:
@@ -131,12 +142,12 @@ async def show(visit: Visit) -> None:
         switch(visit, "Compare over a period", "/compare")
     kinds(visit, choices)
     with elements.form("/twins", role="search"):
-        hint = "part of an id, or a test like speed>5"
+        hint = "an id, a serial number, or speed>5"
         elements.field("Search", "q", visit.parameter("q"), "search", placeholder=hint)
         model_and_owner(visit, choices)
         orders = {"id": "Id, A to Z", "-id": "Id, Z to A"}
         for each in choices.quantities:
-            name = words.key(each.key)
+            name = _quantity_name(each)
             orders |= {f"-{each.key}": f"{name}, highest first", each.key: f"{name}, lowest first"}
         elements.choice("Order", "sort", orders | _kept(sort, orders), sort)
         Tag("button", "button", "Search", type="submit")
@@ -148,7 +159,14 @@ async def show(visit: Visit) -> None:
     ).reload()
 
 
+def _quantity_name(quantity: Quantity) -> str:
+    if not quantity.label:
+        return words.key(quantity.key)
+    return quantity.label + (" (desired)" if quantity.key.startswith("desired/") else "")
+
+
 def _draw(visit: Visit, listing: _Listing) -> None:
+    elements.warnings(listing.page.warnings)
     if not listing.page.items:
         with elements.card():
             if listing.terms:
@@ -168,42 +186,40 @@ def _draw(visit: Visit, listing: _Listing) -> None:
         sentences.more(visit, listing.page.next, "Next page", "First page")
 
 
-def _name(twin: ListedTwin) -> None:
-    elements.twin_link(twin.id)
-    if twin.retired:
-        elements.text(" ")
-        elements.badge("retired")
-
-
 def _of_many_models(visit: Visit, listing: _Listing) -> None:
     headings = (partial(_sorter, visit, "Twin", "id"), "Kind", "Owner", "Value", "Reported", "")
     with elements.table(headings, numeric=[5]) as cell:
         for twin in listing.page.items:
             with cell():
-                _name(twin)
-            cell().write(words.model(twin.model))
+                elements.twin_link(twin.id, retired=twin.retired)
+            model = listing.models[twin.model]
+            cell().write(model.kind)
             cell().classes("quiet").write(twin.owner)
             values = (twin.values[path] for path in listing.columns if path in twin.values)
-            _first_value(visit, twin, next(values, None), (cell(), cell(), cell()))
+            _first_value(visit, twin, model, next(values, None), (cell(), cell(), cell()))
 
 
 def _first_value(
-    visit: Visit, twin: ListedTwin, value: Value | None, cells: tuple[Tag, Tag, Tag]
+    visit: Visit,
+    twin: ListedTwin,
+    model: Vocabulary,
+    value: Value | None,
+    cells: tuple[Tag, Tag, Tag],
 ) -> None:
     if value is None:  # it may have others than the candidates
         return
     with cells[0], elements.line():
-        elements.text(f"{words.key(value.key)} ", "quiet")
-        elements.text(words.value(value.value, value.unit), "value")
+        elements.text(f"{model.name(value.key)} ", "quiet")
+        elements.text(model.value(value.key, value.value), "value")
     with cells[1], elements.note():
         visit.age(value.time_us)
         elements.authors(" by ", value.origin.authors)
     with cells[2]:
-        verifying.button(visit, claims.of_value(visit, twin.id, value))
+        verifying.button(visit, claims.of_value(visit, twin.id, path_values.stored(value), model))
 
 
 def _of_one_model(visit: Visit, listing: _Listing) -> None:
-    values = [partial(_sorter, visit, words.key(path), path) for path in listing.columns]
+    values = [partial(_sorter, visit, _title(listing, path), path) for path in listing.columns]
     headings: list[elements.ColumnHeading] = [
         partial(_sorter, visit, "Twin", "id"),
         "Owner",
@@ -212,20 +228,29 @@ def _of_one_model(visit: Visit, listing: _Listing) -> None:
     with elements.table(headings, numeric=range(2, len(headings))) as cell:
         for twin in listing.page.items:
             with cell():
-                _name(twin)
+                elements.twin_link(twin.id, retired=twin.retired)
+                if len({model.kind for model in listing.models.values()}) > 1:
+                    elements.note(listing.models[twin.model].kind)
             cell().classes("quiet").write(twin.owner)
             for path in listing.columns:
                 with cell():
                     if value := twin.values.get(path):
-                        _value(visit, twin, value)
+                        _value(visit, twin, listing.models[twin.model], value)
 
 
-def _value(visit: Visit, twin: ListedTwin, value: Value) -> None:
+def _title(listing: _Listing, path: str) -> str:
+    """Returns a column's name in the model of the first twin that has a value there."""
+    twin = next((each for each in listing.page.items if path in each.values), listing.page.items[0])
+    return listing.models[twin.model].name(path)
+
+
+def _value(visit: Visit, twin: ListedTwin, model: Vocabulary, value: Value) -> None:
     with elements.line():
-        elements.line(words.value(value.value, value.unit), "value")
+        elements.line(model.value(value.key, value.value), "value")
         with elements.note():
             visit.age(value.time_us)
-            verifying.button(visit, claims.of_value(visit, twin.id, value), classes="button slight")
+            claim = claims.of_value(visit, twin.id, path_values.stored(value), model)
+            verifying.button(visit, claim, classes="button slight")
 
 
 def _sorter(visit: Visit, title: str, path: str) -> Tag:

@@ -6,33 +6,35 @@ to a bound first. Hidden values can sway that choice, and so the time of an answ
 answer.
 """
 
-import operator
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
+from collections.abc import Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import islice
 from typing import Any, Final, Self, TypeAlias
 
 from sqlalchemy import (
     CompoundSelect,
     FromClause,
-    Integer,
     Select,
     and_,
-    case,
+    false,
     func,
-    literal_column,
+    or_,
     select,
     true,
     union_all,
 )
 
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.schema import TEXT_PREFIX
-from twinledger.mirror.reading import model_scope
-from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.database.typed_values import Kind
+from twinledger.mirror.reading import declarations, model_scope
+from twinledger.mirror.reading.filters import Condition, Filter
+from twinledger.mirror.reading.predicates import Predicate, predicate_of
+from twinledger.mirror.reading.sql import changed_twins, rights, search_words, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.changed_twins import ChangedTwin
+from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 
 Ids: TypeAlias = Select[Any] | CompoundSelect[Any]
@@ -40,65 +42,83 @@ Ids: TypeAlias = Select[Any] | CompoundSelect[Any]
 
 FEW: Final = 20_000
 """Fewer matches than this are best taken from their index."""
-
-COMPARISONS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
-    Operator.EQ: operator.eq,
-    Operator.GT: operator.gt,
-    Operator.GTE: operator.ge,
-    Operator.LT: operator.lt,
-    Operator.LTE: operator.le,
-}
-_OR_EQUAL: Final = {Operator.GT: Operator.GTE, Operator.LT: Operator.LTE}
+_RANGES_MAX: Final = 100
+"""SQLite refuses a union of many queries."""
 
 
-def text_prefix(table: FromClause) -> Sql:
-    """Returns the indexed part of a value's text. An index matches no bound parameters."""
-    start, length = literal_column("1", Integer), literal_column(str(TEXT_PREFIX), Integer)
-    return func.substr(table.c.text, start, length, type_=table.c.text.type)
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Selection:
     """The visible twins that meet a filter at a moment.
 
     Attributes:
         moment: The moment.
-        where: The filter.
+        where: The filter. `predicates` and `models` stand for its conditions and its model.
+        predicates: The conditions on values.
+        models: If not None, only twins of these models.
+        excluded: No twins of these models.
         changed: If not None, only the twins that were (True) or were not (False) updated after the
             view's height. The state tables and their indexes are right for the latter.
+        within: If not None, no other twins will be asked about.
     """
 
     moment: Moment
     where: Filter
+    predicates: tuple[Predicate, ...] = ()
+    models: frozenset[str] | None = None
+    excluded: frozenset[str] = frozenset()
     changed: bool | None = None
-    _keys: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    within: Sequence[str] | None = None
 
     @classmethod
-    def of(cls, view: View, where: Filter) -> Self:
+    def of(cls, view: View, where: Filter, within: Sequence[str] | None = None) -> Self:
         """Returns the selection at a view's height."""
-        return cls(Moment.of(view), where)
-
-    @classmethod
-    def parts(cls, view: View, where: Filter) -> list[Self]:
-        """Returns the same twins in one or two selections, which are faster in a recent past."""
-        if not view.is_past:
-            return [cls.of(view, where)]
-        return [cls(Moment(view, changed), where, changed) for changed in (False, True)]
+        where, models = resolved(view, where), model_scope.wanted(view, where)
+        predicates = tuple(
+            predicate_of(each, declarations.of_path(view, each.path, models))
+            for each in where.conditions
+        )
+        return cls(Moment.of(view), where, predicates, models, within=within)
 
     @property
     def view(self) -> View:
         """The view of its moment."""
         return self.moment.view
 
-    def keys(self, path: str) -> tuple[str, ...]:
-        """Returns the keys of a path, without those that need not be looked up."""
-        keys = keys_of(path)
-        if self.moment.from_history or len(keys) == 1:
-            return keys
-        if path not in self._keys:
-            used = tuple(key for key in keys if self._in_use(key))
-            self._keys[path] = used or keys[:1]
-        return self._keys[path]
+    @cached_property
+    def parts(self) -> list["Selection"]:
+        """The same twins in one or two selections, which are faster in a recent past."""
+        if not self.view.is_past or self.changed is not None:
+            return [replace(self)]
+        return [
+            replace(self, moment=Moment(self.view, each), changed=each) for each in (False, True)
+        ]
+
+    def having(self, *predicates: Predicate) -> Self:
+        """Returns those of its twins that meet more conditions."""
+        return replace(self, predicates=(*self.predicates, *predicates))
+
+    def count(self, most: int) -> int:
+        """Returns the number of its twins, but no more than `most`."""
+        total = 0
+        for part in self.parts:
+            if total == most:
+                break
+            if part.changed and part.predicates:
+                with closing(part.past_twins()) as twins:
+                    total += sum(1 for _ in islice(twins, most - total))
+            else:
+                ids = part.ids().limit(most - total).subquery()
+                total += self.view.scalar(select(func.count()).select_from(ids))
+        return total
+
+    def units(self, path: str) -> dict[str, frozenset[str]]:
+        """Returns the units of its twins' numbers at a path, with their models, if they differ."""
+        declared = declarations.by_unit(declarations.of_path(self.view, path, self.models))
+        if len(declared) <= 1:
+            return {}
+        holders = self.having(Predicate.of_kind(path, Kind.NUMBER))
+        used = {unit: m for unit, m in declared.items() if replace(holders, models=m).count(1)}
+        return used if len(used) > 1 else {}
 
     def ids(self) -> Select[Any]:
         """Returns a query for the ids."""
@@ -111,7 +131,7 @@ class Selection:
             return and_(twin.c.twin_id.in_(narrowest), self.includes(twin.c.twin_id))
         if self.moment.from_history:
             return self.includes(twin.c.twin_id)
-        rest = replace(self, where=replace(self.where, model=None, owner=None, retired=None))
+        rest = replace(self, where=replace(self.where, owner=None, retired=None), models=None)
         return and_(*self.by_fields(twin), rest.includes(twin.c.twin_id))
 
     def by_fields(self, twin: FromClause) -> list[Sql]:
@@ -121,62 +141,78 @@ class Selection:
 
     def includes(self, twin_id: Sql) -> Sql:
         """Returns the condition on a twin's id, by lookups alone."""
-        moment = self.moment
+        moment, view = self.moment, self.view
+        if moment.from_history and not self.changed and (self.predicates or self.where.words):
+            return or_(*(part.includes(twin_id) for part in self.parts))
+        if self.changed and self.predicates:
+            return twin_id.in_(typed_lookups.listed_ids(view, self._past_ids))
         tests = [twin_id.icontains(part, autoescape=True) for part in self.where.id_parts]
         tests += [moment.field(twin_id, name).in_(wanted) for name, wanted in self._fields()]
-        tests += [self._meets(twin_id, condition) for condition in self.where.conditions]
+        if self.excluded:
+            tests.append(moment.field(twin_id, "model").not_in(sorted(self.excluded)))
+        tests += [typed_lookups.holds(view, twin_id, each) for each in self.predicates]
+        tests += [search_words.has_word(moment, twin_id, word) for word in self.where.words]
         if moment.from_history:
             tests.append(moment.field(twin_id, "owner").is_not(None))
         if self.changed is False:
-            tests.append(self._last_update_height(twin_id) <= self.view.height)
-        return and_(true(), *tests, rights.sees(self.view, twin_id))
+            tests.append(self._last_update_height(twin_id) <= view.height)
+        return and_(true(), *tests, rights.sees(view, twin_id))
+
+    def past_twins(self, *paths: str) -> Generator[ChangedTwin, None, None]:
+        """Yields the twins of a selection of changed ones, with their values at some paths."""
+        view, plain = self.view, replace(self, predicates=())
+        candidates = changed_twins.ids(view)
+        if self.within is not None:
+            candidates = typed_lookups.listed_ids(view, self.within)
+        wanted = [*paths, *(each.path for each in self.predicates)]
+        objects = [each.path for each in self.predicates if not each.comparisons]
+        with closing(
+            changed_twins.read(view, candidates, plain.includes, wanted, objects)
+        ) as twins:
+            yield from (twin for twin in twins if all(map(twin.meets, self.predicates)))
 
     def narrowest(self, few: int) -> Ids | None:
         """Returns the shortest query by index that includes all, if it has under `few` rows."""
         if self.changed:
-            update = alias(schema.updates, "narrowest")
-            return select(update.c.twin_id).where(update.c.height > self.view.height)
+            return changed_twins.ids(self.view)
+        if self.within is not None:
+            return typed_lookups.listed_ids(self.view, self.within)
         best, twin = None, alias(schema.twins, "narrowest")
         by_field = [
             select(twin.c.twin_id).where(twin.c[name].in_(wanted))
             for name, wanted in self._fields()
             if name != "retired" and not self.moment.from_history
         ]
-        for superset in (*self.supersets(), *by_field):
+        for superset in (*self.supersets, *by_field):
             first = superset.limit(few).subquery()
             size = self.view.scalar(select(func.count()).select_from(first))
             if size < few:
                 best, few = superset, size
+        for word in () if self.moment.from_history else self.where.words:
+            best = search_words.candidates(self.view, word, FEW) if best is None else best
         return best
 
+    @cached_property
     def supersets(self) -> list[Ids]:
-        """Returns queries by rights and by values, each of which includes all selected twins."""
+        """Queries by rights and by values, each of which includes all selected twins."""
         queries: list[Ids] = [] if self.view.visibility.whole else [rights.candidates(self.view)]
-        if self.moment.from_history:
-            return queries
-        for condition in self.where.conditions:
-            if condition.operator is not Operator.EXISTS or condition.operand:
-                rows = (Rows.current(key, "indexed") for key in self.keys(condition.path))
-                queries.append(union_all(*(_indexed_ids(each, condition) for each in rows)))
+        for predicate in () if self.moment.from_history else self.predicates:
+            if predicate.comparisons or not predicate.negated:
+                ranges = [*typed_lookups.indexed_ids(self.view, predicate)]
+                if not ranges:
+                    return [select(schema.twins.c.twin_id).where(false())]
+                if len(ranges) <= _RANGES_MAX:
+                    queries.append(union_all(*ranges))
         return queries
+
+    @cached_property
+    def _past_ids(self) -> list[str]:
+        return [twin.twin_id for twin in self.past_twins()]
 
     def _fields(self) -> Sequence[tuple[str, Sequence[object]]]:
         wanted = {name: getattr(self.where, name) for name in ("owner", "retired")}
         fields = [(name, [value]) for name, value in wanted.items() if value is not None]
-        models = model_scope.wanted(self.view, self.where)
-        return fields if models is None else [("model", sorted(models)), *fields]
-
-    def _meets(self, twin_id: Sql, condition: Condition) -> Sql:
-        keys = self.keys(condition.path)
-        if condition.operator is Operator.EXISTS:
-            present = self.moment.has(twin_id, keys)
-            return present if condition.operand else ~present
-        return self.moment.value(twin_id, keys, partial(_verdict, condition)) == 1
-
-    def _in_use(self, key: str) -> bool:
-        table, where, _ = Rows.current(key)
-        query = select(table.c.twin_id).where(where).order_by(table.c.number).limit(1)
-        return self.view.row(query) is not None
+        return fields if self.models is None else [("model", sorted(self.models)), *fields]
 
     def _last_update_height(self, twin_id: Sql) -> Sql:
         update = alias(schema.updates, "last_update_height")
@@ -185,35 +221,13 @@ class Selection:
         return func.coalesce(query.scalar_subquery(), 0)
 
 
-def index_range(table: FromClause, condition: Condition) -> Sql:
-    """Returns a range in an index of a state table that includes all values that pass a test."""
-    compare, operand = COMPARISONS.get(condition.operator), condition.operand
-    if compare is None:
-        return true()
-    if not isinstance(operand, bool | str):
-        return and_(compare(table.c.number, float(operand)))
-    prefix = _text_of(operand)[:TEXT_PREFIX]
-    or_equal = COMPARISONS[_OR_EQUAL.get(condition.operator, condition.operator)]
-    return and_(table.c.text.is_not(None), or_equal(text_prefix(table), prefix))
+def resolved(view: View, where: Filter) -> Filter:
+    """Returns a filter in which ``flow.in=5`` is about `flow.in`, if twins have that path."""
 
+    def meant(condition: Condition) -> Condition:
+        if (other := condition.as_path) is None:
+            return condition
+        holders = Selection.of(view, replace(where, conditions=())).having(Predicate(other.path))
+        return other if holders.count(1) else condition
 
-def _indexed_ids(rows: Rows, condition: Condition) -> Select[Any]:
-    return select(rows.table.c.twin_id).where(rows.where, index_range(rows.table, condition))
-
-
-def _verdict(condition: Condition, table: FromClause) -> Sql:
-    """Returns 1 if a value passes a test, else 0."""
-    negated, operand = condition.operator is Operator.NE, condition.operand
-    compare = COMPARISONS.get(Operator.EQ if negated else condition.operator)
-    if compare is None:
-        passes = and_(table.c.type == "text", table.c.text.icontains(operand, autoescape=True))
-    elif isinstance(operand, bool | str):
-        kind = "bool" if isinstance(operand, bool) else "text"
-        passes = and_(table.c.type == kind, compare(table.c.text, _text_of(operand)))
-    else:
-        passes = compare(table.c.number, float(operand))
-    return case((passes, int(not negated)), else_=int(negated))
-
-
-def _text_of(operand: bool | str) -> str:
-    return str(operand).lower() if isinstance(operand, bool) else operand
+    return replace(where, conditions=tuple(map(meant, where.conditions)))

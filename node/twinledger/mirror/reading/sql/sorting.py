@@ -1,22 +1,28 @@
 """Finds the next twins of a sorted list, without looking at those that come after them.
 
-Sorted by a value, a list has three stages: twins with a number, twins with a text or a truth value,
-and all others. Each stage has an index. Ties go by id, in the direction of the list.
+Sorted by a value, a list has a stage for each kind that has an order: numbers, times, truth values
+and texts. All other twins follow. Ties go by id, in the direction of the list. Numbers in several
+units are searched unit by unit, and merged by their converted values.
 """
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from enum import IntEnum
+import heapq
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from fractions import Fraction
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import FromClause, Select, case, func, select, true, tuple_
+from sqlalchemy import Select, case, func, select, true, tuple_
 
+from twinledger.dtdl.conversion import SAME, Conversion, conversion
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
-from twinledger.mirror.reading.sql import rights, selecting
+from twinledger.mirror.database.typed_values import ORDERED_KINDS, Kind, number_of, typed
+from twinledger.mirror.reading.filters import Filter
+from twinledger.mirror.reading.predicates import Comparison
+from twinledger.mirror.reading.sql import rights, selecting, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.selecting import Ids, Selection
 from twinledger.mirror.reading.view import View
 
@@ -25,63 +31,85 @@ FEW_TO_SORT: Final = 3_000
 WALK: Final = 3_000
 """The twins that are tried in order of id before the indexes are asked where matches begin."""
 _BATCH_MAX: Final = 5_000
-
-
-class Stage(IntEnum):
-    """A part of a sorted list. A list by id has only the last."""
-
-    NUMBERS = 0
-    TEXTS = 1
-    OTHERS = 2
-
-    def pick(self, table: FromClause) -> Sql:
-        """Returns the sort key of a value in one of the first two stages."""
-        return table.c.number if self is Stage.NUMBERS else selecting.text_prefix(table)
+UNORDERED: Final = ORDERED_KINDS[-1].end
+"""The sort key of all twins in the last stage. A list by id has no other."""
+_DOUBLE_MAX: Final = Fraction(sys.float_info.max)
+_LAST_ID: Final = "~"
 
 
 class Position(NamedTuple):
-    """A twin's position in a list. Only its own stage's key is set."""
+    """A twin's position in a list. `unit` is set only where the list has several."""
 
-    stage: int
-    number: float
-    text: str
+    key: str
     twin_id: str
+    unit: str = ""
 
 
-POSITION_TYPES: Final = (int, float, str, str)
+POSITION_TYPES: Final = (str, str, str)
 
 
 def following(
     view: View, where: Filter, sort: str, after: Position | None, limit: int
 ) -> list[Position]:
-    """Returns the first `limit` twins after a position. Raises BAD_FILTER for a bad `sort`."""
+    """Returns the first `limit` twins after a position.
+
+    Raises:
+        LedgerError: BAD_FILTER for a bad `sort`, BAD_CURSOR or UNIT_MISMATCH.
+    """
     descending, path = sort.startswith("-"), sort.removeprefix("-")
     if path in ("model", "owner", "retired"):
         detail = f"twins are sorted by id or by a path; a property is reported/{path}"
         raise LedgerError(Code.BAD_FILTER, detail)
-    searches = [
-        _Search(selection, None if path == "id" else path, descending)
-        for selection in Selection.parts(view, where)
-    ]
+    search = _Search(Selection.of(view, where), None if path == "id" else path, descending)
     result = list[Position]()
-    for stage in _stages(path, where.conditions):
+    for stage in (*ORDERED_KINDS, UNORDERED) if path != "id" else (UNORDERED,):
         room = limit - len(result)
-        if room and (after is None or stage >= after.stage):
-            start = after if after and after.stage == stage else None
-            merged = [each for search in searches for each in search.run(stage, start, room)]
-            result += sorted(merged, reverse=descending)[:room]
+        if room and (after is None or stage >= after.key[:1]):
+            start = after if after and after.key.startswith(stage) else None
+            if stage is Kind.NUMBER and (units := search.selection.units(path)):
+                result += _across_units(search, units, start, room)
+            else:
+                result += search.run(stage, start, room)
     return result
 
 
-def _stages(path: str, conditions: Sequence[Condition]) -> Sequence[Stage]:
-    """Returns the stages that can have twins."""
-    if path == "id":
-        return [Stage.OTHERS]
-    keys_of(path)
-    for each in conditions:
-        if each.path == path and each.operator not in (Operator.NE, Operator.EXISTS):
-            return [Stage.TEXTS if isinstance(each.operand, bool | str) else Stage.NUMBERS]
-    return list(Stage)
+def _across_units(
+    search: "_Search", units: dict[str, frozenset[str]], after: Position | None, limit: int
+) -> list[Position]:
+    """Returns the next twins with numbers. Those without a unit count as of the first one."""
+    base, *others = units
+    changes = {base: SAME}
+    for unit in others:
+        if (change := conversion(unit, base)) is None:
+            detail = f"{search.path} is in {base} and in {unit}, which have no common order"
+            raise LedgerError(Code.UNIT_MISMATCH, detail)
+        changes[unit] = change
+
+    def order(position: Position) -> tuple[Fraction, str]:
+        try:
+            return changes[position.unit].exact(number_of(position.key)), position.twin_id
+        except (KeyError, ValueError, OverflowError):
+            raise LedgerError(Code.BAD_CURSOR) from None
+
+    groups = {unit: replace(search.selection, models=units[unit]) for unit in others}
+    rest = frozenset(model for unit in others for model in units[unit])
+    merged = list[Position]()
+    for unit, group in (groups | {base: replace(search.selection, excluded=rest)}).items():
+        start = None if after is None else _position_in(changes[unit], *order(after))
+        positions = replace(search, selection=group).run(Kind.NUMBER, start, limit)
+        merged += [each._replace(unit=unit) for each in positions]
+    return sorted(merged, key=order, reverse=search.descending)[:limit]
+
+
+def _position_in(change: Conversion, converted: Fraction, twin_id: str) -> Position:
+    """Returns where a converted value lies among the numbers of one unit."""
+    exact = max(-_DOUBLE_MAX, min((converted - change.offset) / change.factor, _DOUBLE_MAX))
+    is_long = 2**sys.float_info.mant_dig <= abs(exact) <= INT_MAX
+    key = typed(round(exact) if is_long else float(exact)).sort_key
+    nearest = change.exact(number_of(key))
+    if nearest == converted:
+        return Position(key, twin_id)
+    return Position(key, "" if nearest > converted else _LAST_ID)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,45 +120,86 @@ class _Search:
     path: str | None
     descending: bool
 
-    def run(self, stage: Stage, after: Position | None, limit: int) -> Iterator[Position]:
-        """Yields twins of a stage, among them the first `limit` after a position."""
-        if self.path is None or stage is Stage.OTHERS:
-            ids = self._by_id(None if after is None else after.twin_id, limit)
-            yield from (Position(stage, 0.0, "", twin_id) for twin_id in ids)
-            return
-        numeric = stage is Stage.NUMBERS
-        for query in self._by_value(self.path, stage):
-            key, twin_id = query.selected_columns
-            rest: list[Sql] = []
-            if after is not None:
-                last = after.number if numeric else after.text
-                pair = self._beyond(tuple_(key, twin_id), tuple_(last, after.twin_id))
-                rest = [key <= last if self.descending else key >= last, pair]
-            for value, each in self._first(query.where(*rest), limit):
-                yield Position(stage, value if numeric else 0.0, "" if numeric else value, each)
+    def run(self, stage: str, after: Position | None, limit: int) -> list[Position]:
+        """Returns the first `limit` twins of a stage after a position."""
+        searches = (replace(self, selection=part) for part in self.selection.parts)
+        merged = (each for search in searches for each in search.in_part(stage, after, limit))
+        return (heapq.nlargest if self.descending else heapq.nsmallest)(limit, merged)
 
-    def _by_value(self, path: str, stage: Stage) -> Iterator[Select[Any, Any]]:
-        """Yields queries for the sort keys and ids of a stage."""
-        selection, keys = self.selection, self.selection.keys(path)
-        moment, narrowest = selection.moment, selection.narrowest(FEW_TO_SORT)
-        if narrowest is not None or moment.from_history:
-            twin = alias(schema.twins, "by_value")
-            key = moment.value(twin.c.twin_id, keys, stage.pick)
-            yield select(key.label("key"), twin.c.twin_id).where(
-                selection.of_twins(twin, narrowest), key.is_not(None)
-            )
+    def in_part(self, stage: str, after: Position | None, limit: int) -> Iterable[Position]:
+        """Returns twins of a stage, among them the first `limit` after a position."""
+        if self.path is None or stage == UNORDERED:
+            if self._has_no_others():
+                return []
+            ids = self._by_id(None if after is None else after.twin_id, limit)
+            return [Position(UNORDERED, twin_id) for twin_id in ids]
+        low, high = self._bounds(Kind(stage), after)
+        if low >= high:
+            return []
+        if self.selection.changed:
+            return self._in_the_past(self.path, stage, after)
+        result = list[Position]()
+        for query in self._by_value(self.path, Kind(stage)):
+            key, twin_id = query.selected_columns
+            tests = [key >= low, key < high]
+            if after is not None:
+                tests.insert(0, self._beyond(tuple_(key, twin_id), after[:2]))
+            result += [Position(row[0], row[1]) for row in self._first(query.where(*tests), limit)]
+        return result
+
+    def _own_comparisons(self) -> list[Sequence[Comparison]]:
+        """Returns those of each predicate that the value to sort by must pass."""
+        own = (each for each in self.selection.predicates if each.path == self.path)
+        return [each.comparisons for each in own if each.comparisons and not each.negated]
+
+    def _has_no_others(self) -> bool:
+        """Returns whether the last stage is empty: a value that passes has an order, or a list."""
+        if self.path is None or self.selection.changed or not self._own_comparisons():
+            return False
+        sources = typed_lookups.in_use(self.selection.view, self.path)
+        return not any(source.field or Kind.LIST in kinds for source, kinds in sources.items())
+
+    def _bounds(self, kind: Kind, after: Position | None) -> tuple[str, str]:
+        """Returns one range of sort keys: of several bounds, SQLite would seek only the first."""
+        low, high = kind.value, kind.end
+        for comparisons in self._own_comparisons():
+            ranges = [typed_lookups.bounds(each) for each in comparisons if each.kind is kind]
+            low = max(low, min((start for start, _ in ranges), default=kind.end))
+            high = min(high, max((end for _, end in ranges), default=kind.value))
+        if after is None:
+            return low, high
+        if self.descending:
+            return low, min(high, typed_lookups.after(after.key))
+        return max(low, after.key), high
+
+    def _in_the_past(self, path: str, stage: str, after: Position | None) -> Iterator[Position]:
+        for twin in self.selection.past_twins(path):
+            pair = twin.sort_key(path), twin.twin_id
+            if pair[0].startswith(stage) and (after is None or self._beyond(pair, after[:2])):
+                yield Position(*pair)
+
+    def _by_value(self, path: str, kind: Kind) -> Iterator[Select[Any, Any]]:
+        """Yields queries for sort keys and ids, which include those of one kind."""
+        selection, view = self.selection, self.selection.view
+        sources = typed_lookups.in_use(view, path)
+        if not any(kind in kinds for kinds in sources.values()):
             return
-        own = [each for each in selection.where.conditions if each.path == path]
-        for index, name in enumerate(keys):
-            table, where, _ = Rows.current(name)
+        if (narrowest := selection.narrowest(FEW_TO_SORT)) is not None:
+            twin = alias(schema.twins, "by_value")
+            key = typed_lookups.sort_key(view, twin.c.twin_id, sources).label("sort_key")
+            query = select(key, twin.c.twin_id).where(selection.of_twins(twin, narrowest))
+            keys = query.cte().prefix_with("MATERIALIZED").c  # or each bound looks the key up
+            yield select(keys.sort_key, keys.twin_id)
+            return
+        table, preferred = alias(schema.typed_values, "by_value"), list(sources)
+        for index, source in enumerate(sources):
             twin_id = table.c.twin_id
-            yield select(stage.pick(table), twin_id).where(
-                where,
-                table.c["number" if stage is Stage.NUMBERS else "text"].is_not(None),
-                *(selecting.index_range(table, condition) for condition in own),
+            yield select(table.c.sort_key, twin_id).where(
+                source.rows(table),
+                table.c.position == 0,
                 selection.includes(twin_id),
-                rights.reads(selection.view, twin_id, name),
-                ~moment.has(twin_id, keys[:index]) if index else true(),
+                rights.reads(view, twin_id, source.key),
+                typed_lookups.sort_key(view, twin_id, preferred[:index]).is_(None),
             )
 
     def _by_id(self, after: str | None, limit: int) -> list[str]:
@@ -139,22 +208,31 @@ class _Search:
             return self._by_walking(after, limit)
         # PostgreSQL would test all candidates before it sorts them, so they come in batches.
         # As an expression, the id does not tempt a database to walk a primary key for its order.
-        twin, candidate = alias(schema.twins, "tested"), narrowest.subquery().c.twin_id + ""
-        query = select(twin.c.twin_id).where(*self._tests(twin.c.twin_id))
-        query = query.where(self.selection.includes(twin.c.twin_id))
+        candidate = narrowest.subquery().c.twin_id + ""
         result, size = list[str](), limit
         while len(result) < limit:
             batch = self._ids(select(candidate).where(self._after(candidate, after)), size)
             if batch:
-                result += self._ids(query.where(twin.c.twin_id.in_(batch)), limit - len(result))
+                result += self._among(batch, limit - len(result))
             if len(batch) < size:
                 break
             after, size = batch[-1], min(4 * size, _BATCH_MAX)
         return result
 
+    def _among(self, batch: Sequence[str], limit: int) -> list[str]:
+        """Returns the first of some candidates that belong to the last stage."""
+        if self.selection.changed:
+            paths = [self.path] if self.path else []
+            twins = replace(self.selection, within=batch).past_twins(*paths)
+            ids = (t.twin_id for t in twins if all(t.sort_key(p) >= UNORDERED for p in paths))
+            return sorted(ids, reverse=self.descending)[:limit]
+        twin_id = alias(schema.twins, "tested").c.twin_id
+        query = select(twin_id).where(twin_id.in_(batch), *self._tests(twin_id))
+        return self._ids(query.where(self.selection.includes(twin_id)), limit)
+
     def _by_walking(self, after: str | None, limit: int) -> list[str]:
         selection, twin = self.selection, alias(schema.twins, "walked")
-        twin_id, supersets = twin.c.twin_id, selection.supersets()
+        twin_id, supersets = twin.c.twin_id, selection.supersets
         query = select(twin_id).where(*self._tests(twin_id), selection.of_twins(twin, None))
         rest, border = self._after(twin_id, after), None
         if supersets:
@@ -188,20 +266,18 @@ class _Search:
         """Returns the conditions that a twin belongs to the last stage."""
         if self.path is None:
             return []
-        sortable = self.selection.moment.value(
-            twin_id,
-            self.selection.keys(self.path),
-            lambda table: case((table.c.number.is_not(None) | table.c.text.is_not(None), 1)),
-        )
-        return [sortable.is_(None)]
+        view = self.selection.view
+        key = typed_lookups.sort_key(view, twin_id, typed_lookups.in_use(view, self.path))
+        return [func.coalesce(key, UNORDERED) >= UNORDERED]
 
     def _after(self, twin_id: Sql, after: str | None) -> Sql:
-        return true() if after is None else self._beyond(twin_id, after)
+        result: Sql = true() if after is None else self._beyond(twin_id, after)
+        return result
 
     def _ids(self, query: Select[Any], limit: int) -> list[str]:
         return [twin_id for (twin_id,) in self._first(query, limit)]
 
-    def _beyond(self, left: Sql, right: object) -> Sql:
+    def _beyond(self, left: Any, right: object) -> Any:
         return left < right if self.descending else left > right
 
     def _ordered(self, query: Select[Any]) -> Select[Any]:

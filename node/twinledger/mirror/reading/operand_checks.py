@@ -1,0 +1,164 @@
+"""Finds the values that a condition cannot be compared with: it refuses, or returns warnings.
+
+Each statement rests on a twin that the reader may see. The index, which ignores rights, only says
+where to look, so a path whose values are all of the operand's kind costs no further query.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.mirror.database.typed_values import (
+    Kind,
+    instant_of,
+    typed,
+    typed_text,
+)
+from twinledger.mirror.reading import declarations
+from twinledger.mirror.reading.filters import Condition, Operator
+from twinledger.mirror.reading.predicates import ORDERINGS, Comparison, Predicate
+from twinledger.mirror.reading.sql import typed_lookups
+from twinledger.mirror.reading.sql.selecting import Selection
+
+_KINDS: Final = {
+    Kind.NUMBER: ("numbers", "write one like 5.5, or with a unit like the model's"),
+    Kind.TIME: ("times", "write one like 2027-03-01T08:00Z or now-2h"),
+    Kind.TRUTH: ("truth values", "write true or false"),
+    Kind.TEXT: ("texts", 'write one in double quotes, like "5"'),
+    Kind.BYTES: ("bytes", "they have only the test exists"),
+    Kind.MAP: ("objects", "name a field, like site/town"),
+}
+_DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+
+
+def kinds_to_try(scope: Selection, path: str, *, is_empty: bool) -> list[Kind]:
+    """Returns the kinds that a path may have. The index knows only those of the present."""
+    if scope.view.is_past and is_empty:
+        return list(Kind)
+    return sorted({k for each in typed_lookups.in_use(scope.view, path).values() for k in each})
+
+
+def of_condition(
+    scope: Selection, condition: Condition, predicate: Predicate, *, is_empty: bool
+) -> Iterator[str]:
+    """Yields the warnings about one condition.
+
+    Args:
+        scope: The twins that the filter selects by their own fields.
+        condition: The condition.
+        predicate: Its meaning.
+        is_empty: Whether the answer has no twin.
+
+    Raises:
+        LedgerError: BAD_FILTER.
+    """
+    path, comparisons = condition.path, predicate.comparisons
+    if not comparisons:
+        return
+    yield from _of_kinds(scope, condition, predicate, is_empty=is_empty)
+    if condition.operator in ORDERINGS:
+        yield from of_order(scope, path)
+    if condition.operator not in (Operator.LT, Operator.GTE, Operator.CONTAINS):
+        yield from _of_dates(scope, condition)
+    if is_empty and condition.operator in (Operator.EQ, Operator.IN):
+        yield from _of_case(scope, condition, predicate)
+
+
+def require_units(scope: Selection, selection: Selection) -> None:
+    """Raises UNIT_MISMATCH if a bare number is compared with values in several units."""
+    unclear = {
+        predicate: condition
+        for condition, predicate in zip(
+            selection.where.conditions, selection.predicates, strict=True
+        )
+        if any(each.kind is Kind.NUMBER and not each.models for each in predicate.comparisons)
+        and scope.units(predicate.path)
+    }
+    rest = scope.having(*(each for each in selection.predicates if each not in unclear))
+    for each in unclear.values():
+        if units := rest.units(each.path):
+            example = printable(
+                f"{each.path}.{each.operator}={each.operands[0].text}{min(units)}", 200
+            )
+            detail = f"{each.path} is in {' and in '.join(units)}; name the unit, as in {example}"
+            raise LedgerError(Code.UNIT_MISMATCH, detail)
+
+
+def of_order(scope: Selection, path: str) -> Iterator[str]:
+    """Yields a warning if the order of a path's values is not that of their meaning."""
+    holders = scope.having(Predicate.of_kind(path, Kind.TEXT))
+    for declaration, models in declarations.of_path(scope.view, path, scope.models).items():
+        if declaration.type == "duration" and replace(holders, models=models).count(1):
+            yield f"The durations at {path} are compared as texts, so PT10M comes before PT5M."
+
+
+def _of_kinds(
+    scope: Selection, condition: Condition, predicate: Predicate, *, is_empty: bool
+) -> Iterator[str]:
+    path, others = condition.path, dict[Kind, Selection]()
+    for kind in kinds_to_try(scope, path, is_empty=is_empty):
+        fitting = [each for each in predicate.comparisons if each.kind is kind]
+        if kind not in _KINDS or any(not (each.models or each.only_members) for each in fitting):
+            continue
+        holders = scope.having(Predicate.of_kind(path, kind))
+        if fitting:
+            holders = holders.having(Predicate(path, _whatever_operand(fitting), negated=True))
+        if holders.count(1):
+            others[kind] = holders
+    if not others:
+        return
+    names = " and ".join(_KINDS[kind][0] for kind in others)
+    operand = excerpt(",".join(each.text for each in condition.operands))
+    advice = _KINDS[min(others)][1]
+    if condition.operator is Operator.CONTAINS:
+        advice = "contains is for texts and lists"
+    declared = declarations.of_path(scope.view, path, scope.models)
+    if enum := next((each.names for each in declared if each.names), None):
+        advice = f"its model names {printable(', '.join(dict(enum)), 200)}"
+    modelled = frozenset(model for each in declared.values() for model in each)
+    # Without a model, a path that has only numbers now may well have the text "off" later.
+    is_mistake = condition.operator in ORDERINGS or not any(
+        replace(each, excluded=modelled).count(1) for each in others.values()
+    )
+    comparable = scope.having(Predicate(path, _whatever_operand(predicate.comparisons)))
+    if is_mistake and not comparable.count(1):
+        detail = f"{operand} cannot be compared with the {names} at {path}; {advice}"
+        raise LedgerError(Code.BAD_FILTER, detail)
+    effect = "count as different" if predicate.negated else "do not match"
+    yield f"The {names} at {path} cannot be compared with {operand}, and {effect}; {advice}."
+
+
+def _whatever_operand(comparisons: Iterable[Comparison]) -> tuple[Comparison, ...]:
+    return tuple(each._replace(operator=Operator.EXISTS, operands=()) for each in comparisons)
+
+
+def _of_dates(scope: Selection, condition: Condition) -> Iterator[str]:
+    """Yields a warning if a date was given for a day, on which twins have later times."""
+    path = condition.path
+    for text in (each.text for each in condition.operands):
+        if _DATE.fullmatch(text) and (start_us := instant_of(text)) is not None:
+            within = (
+                Predicate(path, (Comparison(Kind.TIME, operator, (typed(Timestamp(us)),)),))
+                for operator, us in ((Operator.GT, start_us), (Operator.LT, start_us + DAY_US))
+            )
+            if scope.having(*within).count(1):
+                yield (
+                    f"{text} means 00:00 UTC, and {path} has later times of that day. "
+                    "For whole days, use gte with the first day and lt with the day after the last."
+                )
+                return
+
+
+def _of_case(scope: Selection, condition: Condition, predicate: Predicate) -> Iterator[str]:
+    path, texts = condition.path, tuple(typed_text(each.text) for each in condition.operands)
+    alike = Predicate(path, (Comparison(Kind.TEXT, Operator.EQ, texts, ignores_case=True),))
+    differing = Predicate(
+        path, (*predicate.comparisons, Comparison(Kind.TEXT, Operator.EQ, texts)), negated=True
+    )
+    if scope.having(alike, differing).count(1):
+        yield f"Twins have this text at {path} in another case; {path}.contains ignores case."

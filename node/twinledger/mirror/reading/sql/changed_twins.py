@@ -1,0 +1,136 @@
+"""The typed values, at an earlier height, of the twins that have changed since.
+
+`typed_values` has only the present, because its rows would multiply the size of history. So these
+values are read from the history tables, and typed here by the code that fills that table.
+"""
+
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from contextlib import closing
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import FromClause, Select, and_, case, or_, select, true
+
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.database.connecting import refuse_when_late
+from twinledger.mirror.database.findings import streamed
+from twinledger.mirror.database.typed_values import Item, Kind, items_of
+from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.predicates import Predicate
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.typed_lookups import below, sources_of
+from twinledger.mirror.reading.view import View
+
+_JSON: Final = attrgetter("c.json")
+
+
+class ChangedTwin(NamedTuple):
+    """A twin at the view's height, with its readable values at some paths."""
+
+    twin_id: str
+    model: str
+    items: dict[str, Sequence[Item]]
+    split: Collection[str]
+    """The objects that were asked for, and that it had field by field."""
+
+    def meets(self, predicate: Predicate) -> bool:
+        """Returns what `typed_lookups.holds` says of a twin that has not changed."""
+        path, comparisons, negated = predicate
+        items = self.items[path]
+        if not comparisons:
+            return (bool(items) or path in self.split) != negated
+        passes = any(each.passes(item, self.model) for each in comparisons for item in items)
+        return bool(items) and passes != negated
+
+    def sort_key(self, path: str) -> str:
+        """Returns the sort key of a value; that of a list if there is not exactly one."""
+        items = self.items[path]
+        is_single = len(items) == 1 and not items[0].position
+        return items[0].value.sort_key if is_single else Kind.LIST.value
+
+
+def ids(view: View) -> Select[Any]:
+    """Returns a query for the twins that were updated after the view's height, with repeats."""
+    update = alias(schema.updates, "changed")
+    return select(update.c.twin_id).where(update.c.height > view.height)
+
+
+def read(
+    view: View,
+    candidates: Select[Any],
+    includes: Callable[[Sql], Sql],
+    paths: Sequence[str],
+    objects: Sequence[str],
+) -> Generator[ChangedTwin, None, None]:
+    """Yields those of some twins that meet a condition, in any order.
+
+    Args:
+        view: The view of an earlier height.
+        candidates: A query for ids.
+        includes: Returns the condition on an id.
+        paths: The paths whose values are wanted.
+        objects: The paths at which to look for objects that were written by fields.
+    """
+    moment, twin_id = Moment.of(view), alias(schema.twins, "changed").c.twin_id
+    sources = {path: sources_of(path) for path in paths}
+    columns = {("split", path): _had_fields(moment, twin_id, path) for path in objects}
+    for key in sorted({source.key for each in sources.values() for source in each}):
+        columns["json", key] = moment.value(twin_id, [key], _JSON)
+        if is_series(key):
+            columns["number", key] = moment.value(twin_id, [key], attrgetter("c.number"))
+
+    def items(path: str, cells: dict[tuple[str, str], Any]) -> Sequence[Item]:
+        for key, field in sources[path]:
+            stored = cells.get(("number", key)), cells["json", key]
+            every = () if stored == (None, None) else items_of(key, values.sample_of(*stored))
+            if chosen := [each for each in every if each.field == field]:
+                return chosen
+        return ()
+
+    query = select(twin_id, moment.field(twin_id, "model"), *columns.values())
+    with closing(_rows(view, query.where(twin_id.in_(candidates), includes(twin_id)))) as rows:
+        for name, model, *rest in rows:
+            cells = dict(zip(columns, rest, strict=True))
+            split = [path for path in objects if cells["split", path]]
+            yield ChangedTwin(name, model, {path: items(path, cells) for path in paths}, split)
+
+
+def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:
+    """Returns the changed twins of which anything in a readable property passed a test."""
+    moment, result = Moment.of(view), set[str]()
+    for table, key, where in _property_keys(view):
+        twin_id = table.c.twin_id
+        json = moment.change(twin_id, key, lambda t: case((t.c.type != "double", t.c.json)))
+        query = select(twin_id, key, json).where(twin_id.in_(ids(view)), where)
+        for name, each, text in _rows(view, query.where(rights.reads(view, twin_id, key))):
+            if text and any(map(passes, items_of(each, values.value_of(text)))):
+                result.add(name)
+    return sorted(result)
+
+
+def _rows(view: View, query: Select[Any]) -> Generator[Any, None, None]:
+    """Yields rows in bounded memory, and ends at the question's time limit."""
+    with closing(streamed(view.connection, query)) as batches:
+        for batch in batches:
+            for row in batch:
+                refuse_when_late(view.connection)
+                yield row
+
+
+def _had_fields(moment: Moment, twin_id: Sql, path: str) -> Sql:
+    tests = []
+    for table, key, where in _property_keys(moment.view):
+        query = select(table.c.twin_id).where(table.c.twin_id == twin_id, where, below(key, path))
+        had = moment.change(twin_id, key, lambda change: change.c.type).is_not(None)
+        query = query.where(had, rights.reads(moment.view, twin_id, key)).limit(1)
+        tests.append(query.correlate_except(table).scalar_subquery().is_not(None))
+    return or_(*tests)
+
+
+def _property_keys(view: View) -> Iterator[tuple[FromClause, Sql, Sql]]:
+    """Yields the rows that name what twins may have had: what they have, and what was removed."""
+    present, change = alias(schema.properties, "earlier"), alias(schema.changes, "earlier")
+    yield present, present.c.section + "/" + present.c.path, true()
+    yield change, change.c.key, and_(change.c.type.is_(None), change.c.height > view.height)

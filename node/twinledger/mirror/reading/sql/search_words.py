@@ -1,0 +1,61 @@
+"""SQL for a word of a search: a part of an id or of a text in a property, or a long integer."""
+
+import re
+from functools import partial
+from typing import Any, Final
+
+from sqlalchemy import FromClause, Select, and_, or_, select, union_all
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.typed_values import Item, Kind, fold
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql import changed_twins, typed_lookups
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.view import View
+
+_SERIAL_NUMBER: Final = re.compile(r"[1-9][0-9]{4,18}")
+
+
+def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
+    """Returns the condition on a twin. In history it finds the values of changed twins only."""
+    view = moment.view
+    if moment.from_history:
+        search = partial(changed_twins.holders, view, partial(_is_in_item, word))
+        holders = view.once(("word", word, view.height), search)
+        in_value: Sql = twin_id.in_(typed_lookups.listed_ids(view, holders))
+    else:
+        in_value = typed_lookups.has_row(view, twin_id, partial(_is_in_row, word))
+    return or_(twin_id.icontains(word, autoescape=True), in_value)
+
+
+def candidates(view: View, word: str, few: int) -> Select[Any] | None:
+    """Returns a query for the twins that have a word, if they are few. It ignores rights.
+
+    No index finds a part of a text, so both tables are read, once in a question.
+    """
+    twin_id, table = schema.twins.c.twin_id, schema.typed_values
+    query = union_all(
+        select(twin_id).where(twin_id.icontains(word, autoescape=True)),
+        select(table.c.twin_id).where(_is_in_row(word, table)),
+    )
+    rows = view.once(("word", word), lambda: view.rows(query.limit(few)))
+    return typed_lookups.listed_ids(view, [each for (each,) in rows]) if len(rows) < few else None
+
+
+def _is_in_row(word: str, table: FromClause) -> Sql:
+    test = and_(table.c.folded.contains(fold(word), autoescape=True), table.c.instant_us.is_(None))
+    if number := _serial_number(word):
+        test = or_(test, table.c.int64 == number)
+    return and_(test, ~table.c.key.startswith(SERIES_PREFIX))
+
+
+def _is_in_item(word: str, item: Item) -> bool:
+    if item.value.kind is Kind.TEXT:
+        return fold(word) in str(item.value.folded)
+    return item.value.int64 is not None and item.value.int64 == _serial_number(word)
+
+
+def _serial_number(word: str) -> int | None:
+    return int(word) if _SERIAL_NUMBER.fullmatch(word) and int(word) <= INT_MAX else None

@@ -1,0 +1,203 @@
+"""SQL over `typed_values`, which has the newest values of all twins in a form to compare."""
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import (
+    FromClause,
+    Select,
+    and_,
+    case,
+    cast,
+    false,
+    func,
+    null,
+    or_,
+    select,
+    tuple_,
+    type_coerce,
+)
+from sqlalchemy.dialects.postgresql import JSON
+
+from twinledger.mirror.database import bulk, schema
+from twinledger.mirror.database.connecting import is_sqlite
+from twinledger.mirror.database.typed_values import Kind
+from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.filters import Operator, keys_of
+from twinledger.mirror.reading.predicates import ORDERINGS, Comparison, Predicate
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.lookups import Moment, Pick
+from twinledger.mirror.reading.view import View
+
+_NEXT_KIND: Final = """SELECT sort_key FROM typed_values
+    WHERE key = ? AND field = ? AND sort_key >= ? ORDER BY sort_key LIMIT 1"""
+_ANY_KEY: Final = "SELECT key FROM typed_values WHERE key > ? AND key < ? ORDER BY key LIMIT 1"
+
+
+class Source(NamedTuple):
+    """Where a path's value may be stored: at a key, or in a field of the object at a key."""
+
+    key: str
+    field: str
+
+    def rows(self, table: FromClause) -> Sql:
+        """Returns the condition that leaves its rows."""
+        return and_(table.c.key == self.key, table.c.field == self.field)
+
+
+def sources_of(path: str) -> list[Source]:
+    """Returns where a path's value may be stored. The first that a twin has counts."""
+    result = []
+    for whole in keys_of(path):
+        key = whole
+        while "/" in key:
+            result.append(Source(key, whole.removeprefix(key)))
+            key = key.rpartition("/")[0]
+    return result
+
+
+def in_use(view: View, path: str) -> dict[Source, list[Kind]]:
+    """Returns the sources of a path that have rows, each with their kinds. It ignores rights."""
+
+    def kinds(source: Source) -> list[Kind]:
+        result, start = list[Kind](), ""
+        while row := bulk.first_row(view.connection, _NEXT_KIND, (*source, start)):
+            result.append(Kind(row[0][0]))
+            start = result[-1].end
+        return result
+
+    every = {each: view.once(each, partial(kinds, each)) for each in sources_of(path)}
+    return {source: used for source, used in every.items() if used}
+
+
+def is_split(view: View, path: str) -> bool:
+    """Returns whether any twin has the object at a path field by field. It ignores rights."""
+    key = keys_of(path)[0]
+    first = partial(bulk.first_row, view.connection, _ANY_KEY, (f"{key}/", f"{key}0"))
+    return not is_series(key) and view.once(("split", key), first) is not None
+
+
+def below(key: Sql, path: str) -> Sql:
+    """Returns the condition that a key is a field of the object at a path."""
+    outer = keys_of(path)[0]
+    return false() if is_series(outer) else and_(key > f"{outer}/", key < f"{outer}0")
+
+
+def greatest(view: View, twin_id: Sql, sources: Iterable[Source], pick: Pick) -> Sql:
+    """Returns the greatest `pick` among the rows of a twin's first readable source, or NULL."""
+    table, lookups = alias(schema.typed_values, "lookup"), list[Sql]()
+    for source in sources:
+        query = select(func.max(pick(table))).where(table.c.twin_id == twin_id, source.rows(table))
+        lookup: Sql = query.correlate_except(table).scalar_subquery()
+        if not view.visibility.whole:
+            lookup = case((rights.reads(view, twin_id, source.key), lookup))
+        lookups.append(lookup)
+    return func.coalesce(*lookups) if len(lookups) > 1 else next(iter(lookups), null())
+
+
+def sort_key(view: View, twin_id: Sql, sources: Iterable[Source]) -> Sql:
+    """Returns the sort key of a twin's value; that of a list for the fields of its members."""
+
+    def pick(table: FromClause) -> Sql:
+        return case((table.c.position == 0, table.c.sort_key), else_=Kind.LIST.value)
+
+    return greatest(view, twin_id, sources, pick)
+
+
+def holds(view: View, twin_id: Sql, predicate: Predicate) -> Sql:
+    """Returns the condition that a twin meets a predicate."""
+    path, comparisons, negated = predicate
+    sources = in_use(view, path)
+    if not comparisons:
+        present: Sql = sort_key(view, twin_id, sources).is_not(None)
+        if is_split(view, path):
+            present = or_(present, has_row(view, twin_id, lambda table: below(table.c.key, path)))
+        return ~present if negated else present
+
+    def verdict(table: FromClause) -> Sql:
+        return case((or_(*(passes(view, table, each) for each in comparisons)), 1), else_=0)
+
+    return greatest(view, twin_id, sources, verdict) == int(not negated) if sources else false()
+
+
+def has_row(view: View, twin_id: Sql, test: Pick) -> Sql:
+    """Returns the condition that any of a twin's readable rows passes a test."""
+    table = alias(schema.typed_values, "has_row")
+    query = select(table.c.position).where(table.c.twin_id == twin_id, test(table))
+    query = query.where(rights.reads(view, twin_id, table.c.key))
+    return query.limit(1).correlate_except(table).scalar_subquery().is_not(None)
+
+
+def passes(view: View, table: FromClause, comparison: Comparison) -> Sql:
+    """Returns the condition that a row passes a comparison."""
+    kind, operator, operands, models, only_members, ignores_case = comparison
+    tests = [index_range(table.c.sort_key, comparison)]
+    if operator is Operator.CONTAINS:
+        tests.append(table.c.folded.contains(operands[0].folded, autoescape=True))
+    elif ignores_case:
+        tests.append(table.c.folded.in_([each.folded for each in operands]))
+    elif kind is Kind.TEXT and operator is Operator.EQ:
+        tests.append(table.c.text.in_([each.text for each in operands]))
+    elif kind is Kind.TEXT and operands:
+        order, compare = tuple_(table.c.folded, table.c.text), ORDERINGS[operator]
+        tests.append(or_(*(compare(order, (each.folded, each.text)) for each in operands)))
+    if only_members:
+        tests.append(table.c.position > 0)
+    if models is not None:
+        model = Moment(view, from_history=False).field(table.c.twin_id, "model")
+        tests.append(model.in_(sorted(models)))
+    return and_(*tests)
+
+
+def bounds(comparison: Comparison) -> tuple[str, str]:
+    """Returns the least sort key that may pass a comparison, and a text after the greatest."""
+    kind, operator = comparison.kind, comparison.operator
+    keys = [each.sort_key for each in comparison.operands]
+    low, high = kind.value, kind.end
+    is_strict = operator in (Operator.GT, Operator.LT) and kind is not Kind.TEXT
+    if operator in (Operator.EQ, Operator.GT, Operator.GTE):
+        low = after(min(keys)) if is_strict else min(keys)
+    if operator in (Operator.EQ, Operator.LT, Operator.LTE):
+        high = max(keys) if is_strict else after(max(keys))
+    return low, high
+
+
+def after(key: str) -> str:
+    """Returns the least storable text that follows a sort key."""
+    return f"{key}\x01"
+
+
+def index_range(key: Sql, comparison: Comparison) -> Sql:
+    """Returns a condition on sort keys. It is exact, but for texts, whose keys are beginnings."""
+    if comparison.operator is Operator.EQ:
+        return key.in_([each.sort_key for each in comparison.operands])
+    low, high = bounds(comparison)
+    return and_(key >= low, key < high)
+
+
+def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
+    """Yields queries by index for all twins that meet a predicate which needs a value, and more."""
+    table, (path, comparisons, negated) = alias(schema.typed_values, "indexed"), predicate
+    ids = select(table.c.twin_id)
+    for source, kinds in in_use(view, path).items():
+        if negated or not comparisons:
+            yield ids.where(source.rows(table))
+            continue
+        for each in {each._replace(models=None): 0 for each in comparisons if each.kind in kinds}:
+            yield ids.where(source.rows(table), index_range(table.c.sort_key, each))
+    if not comparisons and is_split(view, path):
+        yield ids.where(below(table.c.key, path))
+
+
+def listed_ids(view: View, twin_ids: Sequence[str]) -> Select[Any]:
+    """Returns a query for some ids. They are one parameter, however many they are."""
+    if is_sqlite(view.connection):
+        listed = func.json_each(json.dumps(twin_ids)).table_valued("value")
+        twin_id: Sql = listed.c.value
+    else:
+        listed = func.json_array_elements_text(cast(twin_ids, JSON)).table_valued("value")
+        twin_id = listed.c.value.collate("C")
+    return select(type_coerce(twin_id, schema.twins.c.twin_id.type).label("twin_id"))

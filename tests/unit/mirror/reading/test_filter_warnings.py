@@ -1,0 +1,208 @@
+"""Filters go by the models, and refuse or warn where an answer would mislead."""
+
+import json
+from typing import Any
+from urllib.parse import parse_qsl
+
+import pytest
+
+from tests.postgres import DATABASES, empty_database
+from tests.unit.execution.chain import MAKER, signer
+from tests.unit.mirror.mirrored import Mirrored
+from tests.unit.mirror.reading.world import walk
+from twinledger.client import operations as op
+from twinledger.dtdl.parser import parse as parse_models
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.roles import Role
+from twinledger.mirror.reading import ranking, twins
+from twinledger.mirror.reading.filters import parse
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import Permission
+
+FAN, LATER, BLOWER = "dtmi:utility:Fan;1", "dtmi:utility:Fan;2", "dtmi:utility:Blower;1"
+STATUS = {
+    "@type": "Enum",
+    "valueSchema": "integer",
+    "enumValues": [
+        {"name": "new", "enumValue": 1},
+        {"name": "used", "displayName": "Second life", "enumValue": 2},
+    ],
+}
+
+
+def interface(model_id, *contents, **more):
+    context = ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"]
+    return {
+        "@context": context,
+        "@id": model_id,
+        "@type": "Interface",
+        "contents": [*contents],
+        **more,
+    }
+
+
+def prop(name, schema):
+    return {"@type": "Property", "name": name, "schema": schema}
+
+
+def measured(name, kind, unit):
+    return prop(name, "double") | {"@type": ["Property", kind], "unit": unit}
+
+
+MODELS = [
+    interface(
+        FAN,
+        *(prop("serial", "string"), prop("due", "dateTime"), prop("status", STATUS)),
+        *(prop("lots", {"@type": "Array", "elementSchema": "string"}), prop("unused", "long")),
+        *(measured("temp", "Temperature", "degreeCelsius"), measured("size", "Length", "metre")),
+        prop("pause", "duration"),
+    ),
+    interface(
+        LATER, measured("temp", "Temperature", "degreeFahrenheit"), measured("size", "Mass", "gram")
+    ),
+    interface(BLOWER, extends=FAN),
+]
+TWINS: dict[str, tuple[str, Any]] = {
+    "a": (FAN, {"serial": "58213", "due": "2021-05-04T10:00:00+09:00", "status": 1, "temp": 30}),
+    "b": (FAN, {"serial": "1.10", "due": Timestamp(1620093600000000), "status": 2, "temp": 40}),
+    "c": (BLOWER, {"serial": "SN00007", "due": "2091-01-01T00:00:00Z", "temp": 30, "size": 1}),
+    "d": (LATER, {"temp": 86, "size": 2}),
+    "e": (LATER, {"temp": 50.1}),
+    "f": (FAN, {"lots": ["7", "8"], "pause": "PT5M"}),
+    "g": ("Fan", {"code": "42", "level": 5, "site": {"town": "Ölbronn", "floor": 2}, "flow.in": 3}),
+    "h": ("", {"level": "n/a", "site/town": "Aalen", "sim": 8900100000000000001, "mode": "now"}),
+    "i": ("", {"wave": {"points": list(range(2_000)), "rate": 50}, "codes": [15, 7]}),
+}
+
+
+@pytest.fixture(scope="module", params=DATABASES)
+def mirrored(request):
+    with Mirrored(empty_database(request, request.param)) as result:
+        result.run(*map(op.register_model, parse_models({"models": json.dumps(MODELS)}).models))
+        result.run(*(op.create_twin(t, model=m, set=values) for t, (m, values) in TWINS.items()))
+        key = signer("maker/operator").key.public_key
+        result.run(op.admit_identity("maker/operator", key, Role.OPERATOR), by=[MAKER])
+        for twin_id, path in (("a", "reported/temp"), ("g", "reported/level")):
+            result.run(op.put_rule(twin_id, op.rule("everyone", [Permission.READ], path=path)))
+        result.run(*(op.put_rule(t, op.rule("member:utility", [Permission.RELATE])) for t in TWINS))
+        yield result
+
+
+def ask(mirrored, query, reader="utility/admin"):
+    """Returns ids and warnings. The ids are the same a block earlier, and one twin to a page."""
+    pairs = dict(parse_qsl(query))
+    sort, columns = pairs.pop("sort", "id"), pairs.pop("columns", "").split()
+    with mirrored.database.reading(None) as connection:
+        view, where = View.open(connection, reader, 0), parse(pairs.items())
+        page = twins.page(view, where, sort=sort, columns=columns)
+        for each in (view, view.at(view.height - 1)):
+            paged = walk(twins.page, each, where, sort=sort, limit=1 if "temp" in sort else 9)
+            assert [twin.id for twin in paged] == [twin.id for twin in page.items]
+    return "".join(twin.id for twin in page.items), page.warnings
+
+
+@pytest.mark.parametrize(
+    ("query", "ids"),
+    [
+        ("due.lt=now", "ab"),
+        ("due.gt=now+30d", "c"),
+        ("due=2021-05-04T03:00+01:00", "b"),
+        ("due.gte=2021-06", "c"),
+        ("mode=now", "h"),
+        ("serial.in=58213,1.10", "ab"),
+        ("serial=1.1", ""),
+        ("lots=8", "f"),
+        ("codes.contains=7", "i"),
+        ("codes.contains=5", ""),
+        ("status=second life", "b"),
+        ("status.ne=used", "a"),
+        ("status.exists=true&temp.gt=35", "b"),
+        ("temp=30°C", "acd"),
+        ("temp.gt=86 degreeFahrenheit", "b"),
+        (f"model={LATER}&temp.lt=60", "e"),
+        ("temp.exists=true&sort=temp", "eacdb"),
+        ("temp.exists=true&sort=-temp", "bdcae"),
+        (f"model={FAN}&subtypes=true", "abcdef"),
+        ("model=blower&subtypes=true", "c"),
+        ("*.contains=sn00007", "c"),
+        ("*.contains=ÖLBR", "g"),
+        ("*.contains=8900100000000000001", "h"),
+        ("wave/rate=50", "i"),
+        ("unused=1", ""),
+    ],
+)
+def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
+    assert ask(mirrored, query) == (ids, ())
+
+
+@pytest.mark.parametrize(
+    ("query", "ids", "words"),
+    [
+        ("levl.gt=1", "", "no twin that you may see has levl"),
+        ("level.above=1", "", "an operator a dot: eq, ne"),
+        ("id=a&levl.exists=false", "a", "has levl"),
+        ("id=a&sort=levl", "a", "has levl"),
+        ("id=a&columns=levl", "a", "has levl"),
+        ("q=fan", "", "*.contains=TEXT"),
+        ("level.gt=1", "g", "The texts at level cannot be compared"),
+        ("level.exists=true&sort=level", "gh", "no common order"),
+        ("code=42", "", "in double quotes"),
+        ("site/town=aalen", "", "in another case"),
+        ("due.lte=2021-05-04", "", "means 00:00 UTC"),
+        ("pause.gt=PT10M", "f", "compared as texts"),
+        ("size.gt=1cm", "c", "The numbers at size cannot be compared"),
+        ("flow.in=3", "g", "is read as a path"),
+        ("flow.in=[3]", "", "has flow."),
+        ("wave/points=1999", "", "at most 1,000 items"),
+        ("*.contains=nothing", "", "the first 1,000 items"),
+        ("id=h&columns=site", "h", "field by field"),
+        (f"model={FAN}", "abf", f"left out: {BLOWER}, {LATER}"),
+        ("model=Fan", "g", "Fan is a free label here"),
+        ("model=Valve", "", "There is no model"),
+        ("owner=utilty", "", "There is no member"),
+    ],
+)
+def test_a_doubtful_question_gets_a_warning_beside_its_answer(mirrored, query, ids, words):
+    listed, (warning,) = ask(mirrored, query)
+    assert listed == ids
+    assert words in warning
+
+
+@pytest.mark.parametrize(
+    ("query", "code", "words"),
+    [
+        ("due.lt=tomorrow", "BAD_FILTER", "now-2h"),
+        ("due.gt=1620093600", "BAD_FILTER", "the times at due"),
+        ("sim.gt=5,5", "BAD_FILTER", "like 5.5"),
+        ("serial.gt=500", "BAD_FILTER", "double quotes"),
+        ("status=usd", "BAD_FILTER", "new, used, second life"),
+        ("temp.gt=5bar", "BAD_FILTER", "with a unit"),
+        ("temp.gt=35", "UNIT_MISMATCH", "temp.gt=35degreeCelsius"),
+        ("sort=size", "UNIT_MISMATCH", "gram and in metre"),
+    ],
+)
+def test_what_cannot_be_compared_is_refused_with_advice(mirrored, query, code, words):
+    with pytest.raises(LedgerError, match=words) as refusal:
+        ask(mirrored, query)
+    assert refusal.value.code == code
+
+
+def test_no_answer_warning_or_refusal_tells_of_a_hidden_value(mirrored):
+    for query, ids in {
+        "level.gt=1": "g",
+        "temp.gt=5": "a",
+        "due.lt=tomorrow": "",
+        "*.contains=58213": "",
+        f"model={FAN}": "a",
+    }.items():
+        assert ask(mirrored, query, "maker/operator") == (ids, ())
+    for path in ("code", "site", "site/town", "wave/points", "absent"):
+        unknown = f"No model and no twin that you may see has {path}."
+        assert ask(mirrored, f"{path}.gt=1", "maker/operator") == ("", (unknown,))
+
+
+def test_a_ranking_says_that_it_leaves_out_the_fields_of_whole_objects(mirrored):
+    with mirrored.database.reading(None) as connection:
+        answer = ranking.rank(View.open(connection, "utility/admin", 0), "site/floor")
+    assert "inside an object that was written whole" in answer.warnings[0]
