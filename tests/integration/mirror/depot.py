@@ -10,9 +10,14 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
+
+import pytest
 
 from twinledger.client import Identity, Ledger, ModelHash, connect
 from twinledger.client import operations as op
+from twinledger.client.sending import guards
+from twinledger.client.warning import LedgerWarning
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.canonical import INT_MAX, Timestamp
@@ -85,9 +90,11 @@ async def _fill(layout: Layout) -> Depot:
         await ledger.identities.admit(meter.name, meter.public_key, Role.DEVICE)
         await ledger.models.add(_MODEL)
         await _create(ledger, start_us)
-        hostile = await _add_hostile(ledger)
+        with patch.object(guards, "_observed_us", return_value=0):  # as another client would
+            hostile = await _add_hostile(ledger)
         await _add_predictions(ledger, start_us)
-        cause = await _add_boiler(ledger, start_us)
+        with pytest.warns(LedgerWarning, match="utility/stop@1 failed"):
+            cause = await _add_boiler(ledger, start_us)
         await _add_safe(ledger)
         change = ChangeRules((("admit_member_percent", 75),))
         await ledger.submit(op.propose((await ledger.consortium()).plan(change).ground, change))

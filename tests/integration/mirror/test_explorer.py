@@ -40,10 +40,13 @@ PAGES = {
     "/twins/hostile?chart=reported/huge": MARKUP,
     "/map?q=hostile&twin=hostile&colour=reported/huge": MARKUP,
     "/graph?twin=hostile&question=parts": "It has 1 part",
-    "/search?q=charger": "Compare all 2 of the kind Charger",
+    "/search?q=charger": "Compare all of the kind <b>Charger</b>",
     "/search?q=COL": "utility/cold",
+    "/graph?twin=van-1&q=model=charger": "<b>Charger</b>: 1",
+    "/models": MARKUP,
+    f"/models/{CHARGER}": "double, in kW",
     "/blocks": "Block 1",
-    "/blocks/{hostile_height}": "admin of utility",
+    "/blocks/{hostile_height}": "admin (utility)",
     "/transactions/{transaction_id}": "onerror=hit()",
     "/rules": "every Boiler",
     "/rules/utility/cold": "onerror=hit()",
@@ -114,7 +117,7 @@ def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
     for path, text in PAGES.items():
         site.open(page, path.format(**vars(site.depot)))
         expect(page.get_by_role("main")).to_contain_text(text)
-        assert page.locator("main img, main script, main b, main .alarm").count() == 0, path
+        assert not page.locator("main img, main script, main b, [role=alert]").count(), path
         assert "\u202e" not in page.inner_text("main")
         assert not scrolls_sideways(page), path
 
@@ -137,17 +140,18 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     site.open(page, "/twins/safe-1")
     expect(page.get_by_role("row", name="code")).to_contain_text(MARKUP)
     expect(page.locator("main .card").first.get_by_role("heading")).to_have_text("Values")
-    expect(page.get_by_role("row", name="pin")).to_contain_text("erased by admin of utility")
+    expect(page.get_by_role("row", name="pin")).to_contain_text("erased by admin (utility)")
     picture = page.get_by_role("img", name="door.gif")
     picture.scroll_into_view_if_needed()
     expect(picture).to_have_js_property("naturalWidth", 1)
     assert page.locator("main img, main script, main b").count() == 1
     assert page.locator("main iframe").count() == 1
     assert not scrolls_sideways(page)
-    page.get_by_role("button", name="Older", exact=True).click()
     expect(card(page, "History")).to_contain_text("private code 1111")
     expect(card(page, "History")).to_contain_text("pin set to a private value (erased)")
-    page.get_by_role("button", name="Verify: admin of utility stored safe-1's file door").click()
+    page.get_by_role("button", name="Older", exact=True).click()
+    expect(card(page, "History")).to_contain_text("created")
+    page.get_by_role("button", name="Verify: admin (utility) stored safe-1's file door").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
     page.get_by_role("button", name="Close").click()
     page.get_by_role("button", name="Holders of pin").click()
@@ -170,19 +174,19 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     day_ends_soon = words.now_us() > midnight_us + 23 * depot.HOUR_US
     site.open(page, "/compare" + pinned if day_ends_soon else "/")
     if not day_ends_soon:
-        page.get_by_role("link", name="Which Charger had the most power?").click()
+        page.get_by_role("link", name="Which <b>Charger</b> had the most power?").click()
         settle(page)
     answer = page.locator(".answer")
     expect(answer).to_contain_text("240 kWh")
     expect(answer).to_contain_text("charger-1 had the most power")
-    expect(answer).to_contain_text("24 readings, reported by meter of utility")
+    expect(answer).to_contain_text("24 readings, reported by meter (utility)")
     expect(page.get_by_role("row", name="charger-2")).to_contain_text("200 kWh")
     export = page.get_by_role("link", name="Download as CSV").get_attribute("href")
     assert "charger-2" in page.request.get(f"{site.mirror.url}{export}").text()
 
     dialog = page.get_by_role("dialog")
     page.get_by_role("button", name="Verify who reported the last").click()
-    expect(dialog).to_contain_text("meter of utility signed the period's last reading: 11 kW")
+    expect(dialog).to_contain_text("meter (utility) signed the period's last reading: 11 kW")
     expect(dialog).not_to_contain_text("does not show who")
     expect(dialog).to_contain_text("Not proven: the unit kW")
     page.keyboard.press("Escape")
@@ -206,13 +210,29 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     assert "exactly 24 samples of charger-1's power" in User().type(*arguments)
 
 
+def test_a_chart_zooms_by_dragging_and_by_keyboard_and_takes_any_period(site, page):
+    site.open(page, "/twins/charger-1")
+    caption, chart = page.locator(".chart + .region"), page.locator(".chart svg")
+    expect(caption).to_contain_text("24 readings, 9 to 11 kW")
+    page.get_by_role("button", name="Zoom in").press("Enter")
+    expect(caption).to_contain_text("12 readings")
+    chart.drag_to(chart, source_position={"x": 200, "y": 99}, target_position={"x": 400, "y": 99})
+    expect(caption).to_contain_text(re.compile("^[345] readings"))
+    page.get_by_text("From … to …").click()
+    for label, hour in (("From, ", 0), ("To, ", 2)):
+        time = words.time_parameter(site.depot.yesterday_us + (15 + hour) * depot.HOUR_US)
+        page.get_by_label(label).fill(time.removesuffix(":00Z"))
+    page.get_by_role("button", name="Show", exact=True).click()
+    expect(caption).to_contain_text(re.compile("^2 readings"))
+
+
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1250")
     expect(page.locator("main")).not_to_contain_text("certified by")  # the proof has its own count
-    expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
+    expect(card(page, "Connected to")).to_contain_text("→ charges → this twincharger-1")
     expect(card(page, "Who may read this")).to_contain_text("every device may write")
-    expect(card(page, "History")).to_contain_text("admin of utility added an access rule")
+    expect(card(page, "History")).to_contain_text("admin (utility) added an access rule")
     assert card(page, "Values").bounding_box()["y"] < card(page, "History").bounding_box()["y"]
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
@@ -229,7 +249,19 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
 
     page.get_by_role("slider").press("End")
     expect(page.locator(".figure")).to_have_text("1250")
-    expect(card(page, "History")).to_contain_text("mileage 1000 to 1250")
+    expect(card(page, "History")).to_contain_text("mileage: 1000 → 1250")
+    expect(card(page, "History")).to_contain_text("linked: charger-1 → charges → this twin")
+
+
+def test_times_are_in_the_zone_of_the_browser_and_an_old_block_names_the_signed_one(site, page):
+    zone = {"timezoneId": "Asia/Tokyo"}
+    site.open(page, "/blocks/1")
+    expect(card(page, "Certificate")).to_contain_text(re.compile(r"The later block \d+ is signed"))
+    page.context.new_cdp_session(page).send("Emulation.setTimezoneOverride", zone)
+    page.goto(f"{site.mirror.url}/twins/van-1")
+    expect(card(page, "History")).to_contain_text("times in Asia/Tokyo")
+    expect(card(page, "History")).to_contain_text("21:00mileage: 1000 → 1250")
+    expect(card(page, "Proven")).to_contain_text("21:00 JST")
 
 
 def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, page):
@@ -244,7 +276,7 @@ def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, p
     card(page, "History").get_by_role("link", name="why?").first.click()
     firings = card(page, "Firings after one cause")
     expect(card(page, "What it does")).to_contain_text("temperature is below 40")
-    expect(firings).to_contain_text("a transaction by admin of utility")
+    expect(firings).to_contain_text("a transaction by admin (utility)")
 
     firings.get_by_role("link", name="boiler-1").first.click()
     expect(card(page, "Rules")).to_contain_text(re.compile("cold@1fired .*stop@1failed "))
@@ -256,7 +288,8 @@ def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, p
 
 
 def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
-    change = "update samples set number = number + ? where twin_id = 'charger-2' and time_us = ?"
+    change = """update sample_rows set number = number + ? where time_us = ?
+        and series_id in (select series_id from series_ids where twin_id = 'charger-2')"""
     with closing(_database(site.mirror)) as database:
         database.execute(change, (100, site.depot.yesterday_us))
         try:
@@ -319,7 +352,7 @@ def test_twins_are_filtered_sorted_and_exported(site, page):
 
 def test_a_login_sees_only_what_its_identity_may_read(site, page):
     site.open(page, "/", "guest")
-    expect(page.locator(".whereabouts")).to_contain_text("guest of maintenance")
+    expect(page.locator(".whereabouts")).to_contain_text("guest (maintenance)")
     expect(card(page, "What happened last")).to_contain_text("Nothing has happened yet")
     assert "charger" not in page.content()
     site.open(page, "/twins/charger-1", "guest")
@@ -351,10 +384,12 @@ def test_no_address_breaks_a_page(site, page):
         *("/search?q=@", "/blocks/@", "/blocks?after=@", "/proposals/@", "/transactions/@"),
         *("/members?member=@", "/twins/@", "/twins/van-1?at=@", "/twins/hostile?chart=@&values=@"),
         *("/twins?q=@", "/twins?model=@&owner=@", "/twins?sort=@", "/compare?of=@&by=@&q=@"),
+        *("/twins/van-1?from=@", "/twins/van-1?to=@&range=@", "/compare?tz=@&unit=@"),
         *("/compare?period=custom&from=@", "/compare?period=custom&to=@"),
         *("/rules?after=@", "/rules/@/@", "/rules/utility/cold?version=@"),
         *("/rules/utility/cold?twin=@", "/rules/utility/cold?after=@"),
-        "/rules/utility/cold?cause=@",
+        *("/rules/utility/cold?cause=@", "/models/@", "/models?after=@", "/map?q=model=@"),
+        *(f"/models/{CHARGER}?from=@", "/graph?twin=van-1&q=@&skip_retired=@"),
     )
     for form, text in product(forms, (MARKUP, "\0", str(INT_MAX), str(-INT_MAX), "9" * 18, "²")):
         answer = page.request.get(site.mirror.url + form.replace("@", quote(text, safe="")))
@@ -396,7 +431,7 @@ def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
         page.close()
     assert re.search(r"3\s+twins\s+1\s+relationship", texts["/"])
     assert "no model" not in texts["/"] + texts["/twins/wheel"]
-    assert texts["/twins/wheel"].count("It is part of") == 1
+    assert "this twin → is part of → car-1" in texts["/twins/wheel"]
     assert "car-1 had the highest mean seats" in texts["/compare"]
     assert "No member has added a rule yet" in texts["/rules"]
     assert "So had car-2." in texts["/compare"]
@@ -423,7 +458,7 @@ def test_the_maps_colours_follow_the_slider_and_a_chosen_value_is_proven(site, p
     before = dot.get_attribute("style")
     page.get_by_role("application").press("ArrowUp")
     page.get_by_role("application").press("ArrowDown")
-    expect(card(page, "charger-1")).to_contain_text("reported by meter of utility")
+    expect(card(page, "charger-1")).to_contain_text("reported by meter (utility)")
 
     page.get_by_role("slider").press("End")
     expect(dot).not_to_have_attribute("style", before)
@@ -444,7 +479,9 @@ def test_the_maps_colours_follow_the_slider_and_a_chosen_value_is_proven(site, p
 def test_the_graph_answers_now_and_earlier_and_saves_its_answer(site, page):
     site.open(page, "/graph?twin=van-1&question=upstream")
     picture = page.get_by_role("group", name="Upstream of van-1")
-    expect(page.locator("main p")).to_have_text("2 twins lie upstream, within 1 step.")
+    expect(page.locator("main p")).to_have_text(
+        "Relationships lead to it from 2 twins, within 1 step."
+    )
     expect(picture.locator("a[href='/twins/hostile'] title")).to_have_text(f"hostile ({MARKUP})")
     with page.expect_download() as download:
         page.get_by_role("button", name="GraphML").click()
@@ -452,5 +489,5 @@ def test_the_graph_answers_now_and_earlier_and_saves_its_answer(site, page):
     answer = page.request.get(f"{site.mirror.url}/api/v1/graph/path?twin=hostile&target=van-1")
     assert answer.json()["paths"] == [["hostile", "van-1"]]
     page.get_by_role("slider").press("Home")
-    expect(page.locator("main p")).to_have_text("No twin lies upstream.")
+    expect(page.locator("main p")).to_have_text("Relationships lead to it from no twin.")
     expect(page.get_by_role("slider")).to_have_css("--part", "0")

@@ -107,6 +107,7 @@ class Shells:
                 "id": self.ids.of("submodel", f"{twin.id}/{id_part}"),
                 "kind": "Instance",
                 "semanticId": external_reference(semantic_id),
+                **(elements.extensions(retired="true") if twin.retired else {}),
             }
             return Element("Submodel", metadata=metadata).named(name)
 
@@ -163,7 +164,9 @@ class Shells:
                 time_us = content.origin.effective_time_us
                 yield (
                     path,
-                    element.described(_source(content.path, time_us, content.origin, "true")),
+                    element.described(
+                        _source(content.path, time_us, content.origin, private="true")
+                    ),
                 )
 
     def _relationships(self, twin: TwinDetail, parts: Mapping[str, Part]) -> Iterator[_AtPath]:
@@ -171,20 +174,23 @@ class Shells:
         first = self.ids.shell_reference(twin.id)
         for link in twin.outgoing:
             ends = {"first": first, "second": self.ids.shell_reference(link.target_id)}
-            source = _source(link.key, link.origin.effective_time_us, link.origin)
+            retired = "true" if link.target_retired else None
+            source = _source(
+                link.key, link.origin.effective_time_us, link.origin, targetRetired=retired
+            )
             by_name[link.name].append(Element("RelationshipElement", metadata=source, value=ends))
         for name, links in by_name.items():
             meaning = elements.meaning(parts[name]) if name in parts else {}
             yield name.split("."), elements.list_of(links).described(meaning)
 
 
-def _source(key: str, time_us: int, origin: Origin, private: str | None = None) -> Json:
+def _source(key: str, time_us: int, origin: Origin, **marks: str | None) -> Json:
     time = Timestamp(time_us)
     return elements.extensions(
         key=key,
         time=time.isoformat() if time.in_calendar() else str(time_us),
         authors=" ".join(origin.authors),
-        private=private,
+        **marks,
     )
 
 

@@ -53,6 +53,9 @@ async def ask_graph(
             " from the part to the whole."
         ),
     ] = False,
+    skip_retired: Annotated[
+        bool, Query(description="Do not reach or pass retired twins. `impact` never does.")
+    ] = False,
     form: Annotated[Format, Query(alias="format", description="The form.")] = Format.JSON,
     at: At = None,
     time: Time = None,
@@ -61,7 +64,7 @@ async def ask_graph(
 
     A filter chooses among the twins that were reached: the search still passes through the others.
     """
-    scope = Scope(tuple(name or ()), steps, limit, time_of("time", time))
+    scope = Scope(tuple(name or ()), steps, limit, time_of("time", time), skip_retired)
 
     def written(view: View) -> tuple[str, bytes]:
         graph = questions.answer(view, question, twin, scope, target_id=target, backwards=backwards)

@@ -12,6 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.mirror.proofs import proving, vouching
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
@@ -87,11 +88,15 @@ def _units(units_used: Iterable[str]) -> tuple[str, ...]:
     return (f"The {noun(len(named), 'unit')} {listing(named)}, {source}.",) if named else ()
 
 
-def of_value(visit: Visit, twin_id: str, value: Value) -> Claim:
+def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN) -> Claim:
     """Returns the claim that a property or sample had a value, by its author."""
     name, amount = words.key(value.key), words.exact(value.value, value.unit)
+    if model.enum_name(value.key, value.value):
+        amount = model.exact(value.key, value.value)
+    # The proof has the technical name, so it stands beside the model's.
+    label = name if model.name(value.key) == name else f"{model.name(value.key)} ({name})"
     verb = "set" if value.key.startswith("desired/") else "reported"
-    stressed = f"{twin_id}'s {name} as {amount}"
+    stressed = f"{twin_id}'s {label} as {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
     check = _vouched(visit, vouching.for_value, twin_id, value, with_author=True)
@@ -112,7 +117,7 @@ def of_content(visit: Visit, detail: ContentDetail) -> Claim:
 
 def of_link(visit: Visit, link: Link) -> Claim:
     """Returns the claim that a relationship exists."""
-    subject = f"{link.source_id} {words.relationship(link.name)} {link.target_id}."
+    subject = f"{link.source_id} → {words.relationship(link.name)} → {link.target_id}."
     return Claim(subject, f"{link.source_id}-{link.name}", _vouched(visit, vouching.for_link, link))
 
 

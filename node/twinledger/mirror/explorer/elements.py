@@ -16,6 +16,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer.words import authors as authors_in_words
+from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
 Tone = Literal["", "proven", "attention", "failed"]
@@ -95,6 +96,13 @@ def retired_mark() -> Tag:
 def term(words: str, technical: str, classes: str = "") -> Tag:
     """Adds a model's word for something, whose technical name shows under the pointer."""
     return Tag("span", classes, words, title=None if technical == words else technical)
+
+
+def model_link(words: str, model_id: str, classes: str = "") -> Tag:
+    """Adds a link to a model's page; for a free label, to the twins that have it."""
+    if model_id.startswith(CHECKED_PREFIX):
+        return link(words, address(f"/models/{model_id}"), classes, title=model_id)
+    return link(words, address("/twins", {"model": model_id}), classes)
 
 
 def rule_address(version_id: str, **parameters: str) -> str:

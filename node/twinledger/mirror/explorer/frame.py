@@ -45,6 +45,7 @@ SECTIONS: Final = (
     Section("Compare", "/compare", "leaderboard"),
     Section("Map", "/map", "map"),
     Section("Graph", "/graph", "account_tree"),
+    Section("Models", "/models", "menu_book", on_phones=False),
     Section("Rules", "/rules", "bolt"),
     Section("Blocks", "/blocks", "view_agenda"),
     Section("Members", "/members", "groups"),

@@ -13,6 +13,7 @@ from nicegui.element import Element
 from nicegui.events import GenericEventArguments
 
 from twinledger.mirror.explorer import words
+from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.graphs.maps import Map, Scale
@@ -38,11 +39,23 @@ def read(
     view: View, plan: Map, colour: Scale | None, width: Scale | None, time_us: int | None
 ) -> Reading:
     """Returns the numbers for the colours and widths at a time."""
+
+    def numbers(scale: Scale, twin_ids: list[str]) -> dict[str, float]:
+        return maps.numbers(view, scale.quantity.key, twin_ids, time_us, scale.quantity.unit)
+
     return Reading(
-        maps.numbers(view, colour.quantity.key, plan.twin_ids, time_us) if colour else {},
-        maps.numbers(view, width.quantity.key, list(plan.lines), time_us) if width else {},
+        numbers(colour, plan.twin_ids) if colour else {},
+        numbers(width, list(plan.lines)) if width else {},
         maps.positions(view, plan.sources, list(plan.dots), time_us) if plan.moving else None,
     )
+
+
+def label(scale: Scale, number: float, model: Vocabulary = PLAIN) -> str:
+    """Returns a number of a scale: `6.68 m`, `2003`, or the name that its enum gives it."""
+    key, unit = scale.quantity.key, scale.quantity.unit
+    if number % 1 == 0 and (scale.is_whole or model.is_enum(key)):
+        return model.value(key, int(number))
+    return words.value(number, unit)
 
 
 def colour_at(part: float) -> str:
@@ -66,12 +79,14 @@ class MapCanvas(Element, component="map_canvas.js"):
     def __init__(
         self,
         plan: Map,
+        models: Mapping[str, Vocabulary],
         on_ready: Callable[[], Awaitable[object]],
         on_choice: Callable[[str], Awaitable[object]],
     ) -> None:
         """Adds it. Whatever is painted or encircled before `on_ready` is called may be lost."""
         super().__init__()
         self._plan, self._ids, self._on_choice = plan, plan.twin_ids, on_choice
+        self._models = models
         self._numbers = numbers = {twin: number for number, twin in enumerate(self._ids)}
         (left, bottom), (right, top) = plan.extent
         self._middle = (left + right) / 2, (bottom + top) / 2
@@ -102,13 +117,10 @@ class MapCanvas(Element, component="map_canvas.js"):
         colours, widths, labels = {}, {}, {}
         if width:
             widths = {twin: round(width.strength(n), 3) for twin, n in reading.width.items()}
-            labels = {
-                twin: words.value(n, width.quantity.unit) for twin, n in reading.width.items()
-            }
+            labels = self.labels(width, reading.width)
         if colour:
-            unit = colour.quantity.unit
             colours = {twin: colour_at(colour.part(n)) for twin, n in reading.colour.items()}
-            labels |= {twin: words.value(n, unit) for twin, n in reading.colour.items()}
+            labels |= self.labels(colour, reading.colour)
         self.run_method(
             "paint",
             [colours.get(twin) for twin in self._ids],
@@ -116,6 +128,10 @@ class MapCanvas(Element, component="map_canvas.js"):
             [labels.get(twin) for twin in self._ids],
             None if reading.positions is None else self._projected(reading.positions),
         )
+
+    def labels(self, scale: Scale, numbers: Mapping[str, float]) -> dict[str, str]:
+        """Returns each twin's number in the words of its model."""
+        return {t: label(scale, n, self._models[self._plan.models[t]]) for t, n in numbers.items()}
 
     def encircle(self, twin_id: str) -> None:
         """Draws the ring around a twin, or around none if that one is not on the map."""

@@ -9,14 +9,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.explorer import words
-from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.units import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at, plain_label, unit_at
 from twinledger.v1.model_pb2 import ComplexSchema
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")
+_CHOICES_MAX: Final = 50
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,12 @@ class Vocabulary:
                 return plain_label(each.labels.display_name)
         return ""
 
+    def choices(self, key: str) -> list[str]:
+        """Returns the first values of an enum as `exact` does; none for any other type."""
+        values = self._schema(_path(key)).enum.values
+        first = [self.exact(key, from_message(each.value)) for each in values[:_CHOICES_MAX]]
+        return [*first, "…"] if len(values) > _CHOICES_MAX else first
+
     def is_enum(self, key: str) -> bool:
         """Returns whether a key's values are codes, of which a mean or a scale says nothing."""
         return self._schema(_path(key)).HasField("enum")
@@ -107,13 +115,18 @@ def _path(key: str) -> str:
 
 def of_model(view: View, model_id: str) -> Vocabulary:
     """Returns the words of a model or free label. Each model is read once in a question."""
-    models = view.once("models", lambda: Models(view))
+    models = models_of(view)
     return Vocabulary(model_id, models.label(model_id), models.parts(model_id))
 
 
 def of_models(view: View, model_ids: Iterable[str]) -> dict[str, Vocabulary]:
     """Returns the words of several models, by id."""
     return {each: of_model(view, each) for each in set(model_ids)}
+
+
+def kinds(view: View, model_ids: Iterable[str]) -> dict[str, str]:
+    """Returns the `kind` of several models by id, without reading those that they extend."""
+    return {each: models_of(view).label(each) or words.model(each) for each in set(model_ids)}
 
 
 def of_twin(view: View, twin_id: str) -> Vocabulary:

@@ -96,19 +96,21 @@ def model(model_id: str) -> str:
 
 
 def kind(model_id: str, owner: str) -> str:
-    """Returns `Pump of utility`, or without a model `Twin of utility`."""
-    return f"{model(model_id or 'Twin')} of {owner}"
+    """Returns `Pump · Owner: utility`, or without a model `Twin · Owner: utility`."""
+    return f"{model(model_id or 'Twin')} · Owner: {owner}"
 
 
 def authors(identities: Sequence[str]) -> str:
-    """Returns `gateway-29 of utility` or `rule acme/service@2`; of many authors the first few."""
-    named = [
-        f"rule {each}" if is_rule_version(each) else " of ".join(reversed(each.split("/", 1)))
-        for each in identities[:_NAMED_MAX]
-    ]
+    """Returns `gateway-29 (utility)` or `rule acme/service@2`; of many authors the first few."""
+    named = [_author(each) for each in identities[:_NAMED_MAX]]
     if len(identities) > _NAMED_MAX:
         named.append(plural(len(identities) - _NAMED_MAX, "other"))
     return phrases.listing(named)
+
+
+def _author(identity: str) -> str:
+    member, _, name = identity.partition("/")
+    return f"rule {identity}" if is_rule_version(identity) else f"{name} ({member})"
 
 
 def duration(span_us: int) -> str:
@@ -127,12 +129,14 @@ def age(time_us: int, present_us: int) -> str:
     return f"{span} ago" if time_us < present_us else f"in {span}"
 
 
-def day(time_us: int) -> str:
-    """Returns `2 Jun`, with the year unless it is this one."""
+def day(time_us: int, beside_us: int | None = None) -> str:
+    """Returns `2 Jun`, with the year unless it is this one, and that of a time beside it too."""
     date, today = viewer_zone.local(time_us), datetime.now(viewer_zone.current())
     if date is None:
         return "beyond the calendar"
-    return f"{date.day} {date:%b}" + ("" if date.year == today.year else f" {date.year}")
+    other = date if beside_us is None else viewer_zone.local(beside_us) or date
+    year = "" if date.year == today.year == other.year else f" {date.year}"
+    return f"{date.day} {date:%b}{year}"
 
 
 def clock(time_us: int, *, seconds: bool = False) -> str:
@@ -141,20 +145,22 @@ def clock(time_us: int, *, seconds: bool = False) -> str:
     return "" if date is None else date.strftime("%H:%M:%S" if seconds else "%H:%M")
 
 
-def moment(time_us: int, *, seconds: bool = False) -> str:
+def moment(time_us: int, beside_us: int | None = None, *, seconds: bool = False) -> str:
     """Returns `2 Jun 21:00 CEST`."""
     date = viewer_zone.local(time_us)
     if date is None:
         return "a time beyond the calendar"
-    return f"{day(time_us)} {clock(time_us, seconds=seconds)} {viewer_zone.abbreviation(date)}"
+    zone = viewer_zone.abbreviation(date)
+    return f"{day(time_us, beside_us)} {clock(time_us, seconds=seconds)} {zone}"
 
 
 def period(from_us: int, to_us: int) -> str:
     """Returns `2 Jun (UTC)` or `2 Jun to 8 Jun (UTC)` for whole days, and else both moments."""
     if any(each % MINUTE_US or clock(each) != "00:00" for each in (from_us, to_us)):
         seconds = to_us - from_us < 10 * MINUTE_US
-        return f"{moment(from_us, seconds=seconds)} to {moment(to_us, seconds=seconds)}"
-    return f"{' to '.join(dict.fromkeys((day(from_us), day(to_us - 1))))} ({viewer_zone.name()})"
+        return f"{moment(from_us, seconds=seconds)} to {moment(to_us, from_us, seconds=seconds)}"
+    days = dict.fromkeys((day(from_us), day(to_us - 1, from_us)))
+    return f"{' to '.join(days)} ({viewer_zone.name()})"
 
 
 def time_parameter(time_us: int) -> str:

@@ -73,6 +73,7 @@ class Scope:
         steps: How many relationships in a row at most.
         twins: How many twins at most, the start included.
         time_us: Follow the relationships of this effective time; None for the newest.
+        skip_retired: Follow no relationship from or to a twin that was retired by then.
 
     Raises:
         LedgerError: BAD_REQUEST, or the error for a malformed relationship name.
@@ -82,6 +83,7 @@ class Scope:
     steps: int = STEPS_MAX
     twins: int = TWINS_DEFAULT
     time_us: int | None = None
+    skip_retired: bool = False
 
     def __post_init__(self) -> None:
         if not 1 <= self.steps <= STEPS_MAX:
@@ -125,6 +127,7 @@ class Graph:
         relationships: The relationships that were followed between these twins.
         paths: The shortest path, or the cycles, as twin ids in order. A cycle ends where it began.
         parts: The parts list.
+        warnings: Where the answer may not be what its asker meant.
     """
 
     question: Question
@@ -136,6 +139,7 @@ class Graph:
     relationships: tuple[TracedRelationship, ...]
     paths: tuple[tuple[str, ...], ...] = ()
     parts: tuple[Part, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:

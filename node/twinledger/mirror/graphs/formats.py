@@ -5,6 +5,7 @@ can become markup. A picture has no script and refers to nothing outside itself.
 """
 
 import json
+import textwrap
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -41,6 +42,8 @@ _BOX_HEIGHT: Final = 28
 _LETTER_WIDTH: Final = 6.8
 _LABEL_LENGTH: Final = 26
 _NOTE_WIDTH: Final = 520
+_NOTE_LENGTH: Final = 88
+_WARNING_LENGTH_MAX: Final = 2_000
 _KEY_WIDTH: Final = 240
 _LINE_HEIGHT: Final = 20
 
@@ -73,15 +76,18 @@ def written(graph: Graph, form: Format) -> bytes:
 
 
 def graphml(graph: Graph) -> bytes:
-    """Returns GraphML: twins with `model` and `depth`, and relationships with `name`."""
+    """Returns GraphML: twins with `model`, `depth` and `retired`; relationships with `name`."""
     network: nx.MultiDiGraph[str] = nx.MultiDiGraph()
     network.graph.update(question=graph.question.value, height=graph.height)
     if graph.twin_id:
         network.graph["twin"] = graph.twin_id
     if graph.cut:
         network.graph["cut"] = graph.cut.value
+    if graph.warnings:
+        network.graph["warnings"] = "\n".join(_warnings(graph))
     for twin in graph.twins:
-        network.add_node(twin.id, model=printable(twin.model), depth=twin.depth)
+        model = printable(twin.model)
+        network.add_node(twin.id, model=model, depth=twin.depth, retired=twin.retired)
     # The key becomes the edge's id, which must be unique in the whole document.
     for number, each in enumerate(graph.relationships):
         network.add_edge(each.source_id, each.target_id, key=number, name=each.name)
@@ -103,7 +109,8 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
     arranged = layout.layered(layers, links)
     names = [name for name, _ in Counter(links.values()).most_common()]
     key = names if len(names) <= len(_STROKES) else [*names[: len(_STROKES) - 1], "others"]
-    notes = [] if address_of else picture_notes(graph)
+    sentences = [] if address_of else [*picture_notes(graph), *_warnings(graph)]
+    notes = [line for each in sentences for line in textwrap.wrap(each, _NOTE_LENGTH)]
     sheet = _Sheet.of(arranged, top=_LINE_HEIGHT * (len(notes) + len(key)))
     root = _root(graph, max(sheet.width, _NOTE_WIDTH if notes else _KEY_WIDTH), sheet.height)
     for number, text in enumerate((*notes, *(printable(name, _LABEL_LENGTH) for name in key))):
@@ -122,13 +129,19 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
 
 
 def picture_notes(graph: Graph) -> list[str]:
-    """Returns sentences on what the picture of an answer lacks."""
+    """Returns sentences on what the picture of an answer lacks, and on its marks."""
     notes = [graph.cut.sentence] if graph.cut else []
     if len(graph.twins) > PICTURE_TWINS_MAX:
         notes.append(f"The picture shows {PICTURE_TWINS_MAX} of {len(graph.twins):,} twins.")
     if len(_links(graph)) > PICTURE_LINKS_MAX:
         notes.append(f"The picture shows only the first {PICTURE_LINKS_MAX:,} arrows.")
+    if any(twin.retired for twin in graph.twins[:PICTURE_TWINS_MAX]):
+        notes.append("A twin whose name is struck through is retired.")
     return notes
+
+
+def _warnings(graph: Graph) -> list[str]:
+    return [printable(each, _WARNING_LENGTH_MAX) for each in graph.warnings]
 
 
 def _links(graph: Graph) -> dict[Link, str]:
@@ -219,12 +232,16 @@ def _draw_arrow(root: Element, path: str, stroke: int) -> Element:
 
 def _draw_twin(parent: Element, sheet: _Sheet, twin: TracedTwin, at: Point, chosen: bool) -> None:
     x, y = sheet.pixel(at)
-    _add(parent, "title").text = printable(f"{twin.id} ({twin.model})" if twin.model else twin.id)
+    title = printable(f"{twin.id} ({twin.model})" if twin.model else twin.id)
+    _add(parent, "title").text = f"{title}, retired" if twin.retired else title
     box = _add(parent, "rect", x=x - sheet.box[0] / 2, y=y - _BOX_HEIGHT / 2, rx=6)
     box.attrib |= {"width": f"{sheet.box[0]:.0f}", "height": str(_BOX_HEIGHT)}
     box.attrib |= {"fill": _INK if chosen else "#f5f7f6", "stroke": _INK if chosen else "#c9d3cf"}
     ink = "#fff" if chosen else _INK
     label = _add(parent, "text", x=x, y=y + 4, text_anchor="middle", fill=ink)
+    if twin.retired:
+        box.set("stroke-dasharray", "4 3")
+        label.set("text-decoration", "line-through")
     # Ids often share a long beginning, so the end is what tells them apart.
     long = len(twin.id) > _LABEL_LENGTH
     label.text = printable("…" + twin.id[1 - _LABEL_LENGTH :] if long else twin.id)

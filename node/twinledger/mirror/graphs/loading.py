@@ -14,7 +14,7 @@ from enum import Flag, auto
 from itertools import chain
 from typing import Any, Final, Self, TypeAlias
 
-from sqlalchemy import Select, bindparam, func, literal, select
+from sqlalchemy import Select, bindparam, false, func, literal, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
@@ -64,7 +64,11 @@ class Search:
         self._deadline = time.monotonic() + answers.SECONDS_MAX
         self._moment = Moment.of(view, scope.time_us)
         self._former: dict[tuple[int, str], list[Edge]] = defaultdict(list)
-        for edge in self._removed() if self._moment.from_history else ():
+        former = list(self._removed()) if self._moment.from_history else []
+        if scope.skip_retired:
+            retired = self.retired([edge[end] for edge in former for end in (_SOURCE, _TARGET)])
+            former = [edge for edge in former if retired.isdisjoint((edge[_SOURCE], edge[_TARGET]))]
+        for edge in former:
             for end in (_SOURCE, _TARGET):
                 self._former[end, edge[end]].append(edge)
 
@@ -126,6 +130,21 @@ class Search:
             for batch in _batches(twin_ids)
             for twin_id, model in self.view.connection.execute(query, {"ids": batch}).all()
         }
+
+    def retired(self, twin_ids: Sequence[str]) -> set[str]:
+        """Returns those of some twins that were retired at the moment of the question."""
+        twin = schema.twins.c
+        query = select(twin.twin_id).where(_among(twin.twin_id), twin.retired)
+        if self._moment.from_history:  # retiring is for ever, so no other twin can have been
+            query = query.where(self._is_retired(twin.twin_id))
+        return {
+            twin_id
+            for batch in _batches(twin_ids)
+            for twin_id in self.view.connection.scalars(query, {"ids": batch}).all()
+        }
+
+    def _is_retired(self, twin_id: Sql) -> Sql:
+        return func.coalesce(self._moment.field(twin_id, "retired"), false())
 
     def _take(self, edges: Iterable[Edge], depth: int) -> list[str]:
         """Adds relationships until a limit is reached. Returns the twins that are new."""
@@ -193,6 +212,8 @@ class Search:
         """Returns the query for the relationships that count and still exist."""
         source, name, target = _TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id
         query = select(source, name, target).where(*self._counts(source, link_key(_TABLE), target))
+        if self.scope.skip_retired:
+            query = query.where(~self._is_retired(source), ~self._is_retired(target))
         return query.where(name.in_(self.scope.names)) if self.scope.names else query
 
     def _removed(self) -> Iterator[Edge]:

@@ -6,16 +6,18 @@ they have changed.
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from fractions import Fraction
 from typing import Final
 
+from twinledger.dtdl.conversion import SAME, conversion
 from twinledger.mirror.graphs import coordinates, layout
 from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Link, Point
 from twinledger.mirror.graphs.loading import Direction, Search
-from twinledger.mirror.reading import menus, twins
+from twinledger.mirror.reading import menus, twins, units, warnings
 from twinledger.mirror.reading.answers import Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.view import View
@@ -36,6 +38,8 @@ _FAR: Final = 100
 """Among `_CROWD` positions or more, one is left outside the picture if it lies so many times
 further from the others than they are from each other."""
 _LARGEST: Final = 1e300
+_WHOLE_MAX: Final = 1e15
+_UNITS_NAMED_MAX: Final = 5
 _GOLDEN: Final = (math.sqrt(5) - 1) / 2
 
 
@@ -55,6 +59,8 @@ class Map:
         cut: Whether a limit left twins or relationships out.
         quantities: The numbers by which it can be coloured.
         span: The times of all values; None without any.
+        retired: Whether its dots are retired twins. If not, it has no retired twin at all.
+        warnings: Why the twins may not be those that the filter meant.
     """
 
     dots: dict[str, Point]
@@ -68,6 +74,8 @@ class Map:
     cut: bool
     quantities: tuple[Quantity, ...]
     span: Span | None
+    retired: bool
+    warnings: tuple[str, ...]
 
     @property
     def twin_ids(self) -> list[str]:
@@ -87,11 +95,19 @@ class Map:
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """The round numbers between which nearly all values of a quantity lie, at all times."""
+    """The round numbers between which nearly all values of a quantity lie, at all times.
+
+    Attributes:
+        quantity: Its unit is that of most values. The others are converted to it.
+        is_whole: Whether all values are whole numbers without a unit, as years are.
+        warnings: Which values cannot be converted.
+    """
 
     quantity: Quantity
     low: float
     high: float
+    is_whole: bool
+    warnings: tuple[str, ...]
 
     def part(self, number: float) -> float:
         """Returns 0 for `low` and less, 1 for `high` and more, and the share between them."""
@@ -112,7 +128,8 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     total = twins.count(view, where)
     cut = len(ids) > DOTS_MAX if dots else total > DOTS_MAX
     ids = ids[:DOTS_MAX]
-    search = Search(view, Scope(twins=_NEIGHBOURS_MAX)).load_around(ids)
+    scope = Scope(twins=_NEIGHBOURS_MAX, skip_retired=not where.retired)
+    search = Search(view, scope).load_around(ids)
     models = search.models(list(search.depths))
     chosen = set(ids)
     links = sorted({(s, t) for s, _, t in search.edges if s != t and {s, t} <= chosen})
@@ -135,6 +152,8 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
         cut,
         tuple(sorted(colours, key=lambda each: each.key)),
         span,
+        bool(where.retired),
+        warnings.of_filter(view, where, is_empty=not total),
     )
 
 
@@ -215,15 +234,38 @@ def positions(
     }
 
 
-def numbers(view: View, key: str, twin_ids: Sequence[str], time_us: int | None) -> dict[str, float]:
-    """Returns the numbers that twins had at a key at a time."""
-    values = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids)
-    figures = {twin: coordinates.number_in(each.value) for twin, each in values.items()}
+def numbers(
+    view: View, key: str, twin_ids: Sequence[str], time_us: int | None, unit: str = ""
+) -> dict[str, float]:
+    """Returns the numbers that twins had at a key at a time; with a unit, those that convert."""
+    measured = _measured(view, key, twin_ids, time_us)
+    figures = {twin: _converted(*each, unit) for twin, each in measured.items()}
     return {twin: figure for twin, figure in figures.items() if figure is not None}
 
 
+def _measured(
+    view: View, key: str, twin_ids: Sequence[str], time_us: int | None
+) -> dict[str, tuple[float, str]]:
+    """Returns each twin's number at a time, with the unit in which it was written."""
+    values, result = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids), {}
+    by_twin = view.once(("eras", key, *values), lambda: units.eras_by_twin(view, [*values], key))
+    for twin, each in values.items():
+        if (number := coordinates.number_in(each.value)) is not None:
+            eras = by_twin.get(twin) or units.eras_of(view, twin, key)
+            result[twin] = number, eras[units.index_at(eras, each.version or 0)].unit
+    return result
+
+
+def _converted(number: float, unit: str, wanted: str) -> float | None:
+    change = conversion(unit, wanted)
+    if change is None:
+        return None
+    largest = Fraction(_LARGEST)
+    return number if change is SAME else float(min(max(change.exact(number), -largest), largest))
+
+
 def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity | None:
-    """Returns the quantity that says most about twins: many have it, and it changes with time."""
+    """Returns the quantity that says most about twins: many have it, and it varies."""
     examples = twin_ids[:: len(twin_ids) // _EXAMPLES + 1]
     moments = _moments(plan.span)[1::3]
 
@@ -231,7 +273,8 @@ def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity |
         newest = numbers(view, quantity.key, examples, None)
         earlier = (numbers(view, quantity.key, list(newest), time_us) for time_us in moments)
         changing = any(each.items() - newest.items() for each in earlier)
-        return len(newest) * (3 if changing else 1)
+        differing = len(set(newest.values())) > 1
+        return len(newest) * (3 if changing else differing)
 
     series_first = sorted(plan.quantities, key=lambda each: each.key, reverse=True)
     merits = {each: merit(each) for each in series_first[:_CANDIDATES_MAX]}
@@ -240,16 +283,36 @@ def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity |
 
 def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | None) -> Scale:
     """Returns a scale for all times, from the values at a few of them and without outliers."""
-    seen = sorted(
-        min(max(number, -_LARGEST), _LARGEST)
+    measured = [
+        each
         for time_us in (*_moments(span), None)
-        for number in numbers(view, quantity.key, twin_ids, time_us).values()
-    ) or [0.0]
+        for each in _measured(view, quantity.key, twin_ids, time_us).values()
+    ]
+    used = Counter(unit for _, unit in measured)
+    unit = max(sorted(filter(None, used)), key=used.__getitem__, default="")
+    figures = (_converted(*each, unit) for each in measured)
+    seen = sorted(min(max(x, -_LARGEST), _LARGEST) for x in figures if x is not None) or [0.0]
+    is_whole = not unit and all(x.is_integer() and abs(x) < _WHOLE_MAX for x in seen)
+    low, high = _round_ends(seen, is_whole=is_whole)
+    return Scale(replace(quantity, unit=unit), low, high, is_whole, (*_unit_warnings(used, unit),))
+
+
+def _unit_warnings(used: Collection[str], unit: str) -> Iterator[str]:
+    if others := sorted(each for each in used if conversion(each, unit) is None):
+        named = ", ".join(others[:_UNITS_NAMED_MAX]) + (", …" if others[_UNITS_NAMED_MAX:] else "")
+        yield f"Values in {named} are left out: they cannot be converted to {unit}."
+    if unit and "" in used:
+        yield f"Some values have no unit. They are drawn as if they were in {unit}."
+
+
+def _round_ends(seen: Sequence[float], *, is_whole: bool) -> tuple[float, float]:
+    """Returns round numbers below and above nearly all of some ascending ones."""
     skipped = int(len(seen) * _OUTLIERS) if len(seen) >= _MANY else 0
     low, high = seen[skipped], seen[-1 - skipped]
     if math.isclose(low, high, abs_tol=1 / _LARGEST):
         low, high = seen[0], seen[-1]
     if math.isclose(low, high, abs_tol=1 / _LARGEST):
-        high = low + max(1, abs(low))
+        high = low + (1 if is_whole else max(1, abs(low) / 10))
     step = 10.0 ** math.floor(math.log10((high - low) / 2))
-    return Scale(quantity, math.floor(low / step) * step, math.ceil(high / step) * step)
+    step = max(step, 1) if is_whole else step
+    return math.floor(low / step) * step, math.ceil(high / step) * step

@@ -4,6 +4,7 @@ A relationship points from its source to its target, and the target is *downstre
 about a twin raises TWIN_NOT_FOUND if that twin is missing or hidden.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import islice, pairwise
@@ -15,12 +16,14 @@ from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs.answers import Graph, Part, Question, Scope
 from twinledger.mirror.graphs.loading import Direction, Search
-from twinledger.mirror.reading import twins
+from twinledger.mirror.reading import twins, warnings
 from twinledger.mirror.reading.filters import Filter
 from twinledger.mirror.reading.view import View
 
 CYCLES_MAX: Final = 100
 """How many cycles an answer spells out. Its twins and relationships cover the others too."""
+UNFILTERED: Final = (Question.PATH, Question.CYCLES, Question.PARTS)
+"""The questions in whose answers a filter would leave gaps."""
 
 _EVERYTHING: Final = Scope()
 _Network: TypeAlias = "nx.DiGraph[str]"
@@ -48,7 +51,9 @@ def impact(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
     They are downstream of it, and no twin that is not can reach them except through it. If the
     scope names no relationships, supply is whatever the failed twin's own are called: otherwise a
     sensor that measures a twin would count as its second supplier. A cut answer may lack twins.
+    A retired twin neither supplies, nor passes on, nor loses anything.
     """
+    scope = replace(scope, skip_retired=True)
     if not scope.names:
         scope = replace(scope, names=Search(view, scope).names_leaving(twin_id))
     search = Search(view, scope).walk(twin_id, Direction.DOWN)
@@ -191,7 +196,7 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
     Raises:
         LedgerError: BAD_REQUEST if the answer would lose its meaning, or BAD_FILTER.
     """
-    if graph.question in (Question.PATH, Question.CYCLES, Question.PARTS):
+    if graph.question in UNFILTERED:
         raise LedgerError(Code.BAD_REQUEST, f"a filter would leave gaps in the {graph.question}")
     if scope.time_us is not None:
         raise LedgerError(
@@ -200,7 +205,8 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
     kept = twins.among(view, where, [twin.id for twin in graph.others])
     links = (each for each in graph.relationships if {each.source_id, each.target_id} <= kept)
     chosen = (twin for twin in graph.twins if twin.id in kept)
-    return replace(graph, twins=tuple(chosen), relationships=tuple(links))
+    notes = (*graph.warnings, *warnings.of_filter(view, where, is_empty=not kept))
+    return replace(graph, twins=tuple(chosen), relationships=tuple(links), warnings=notes)
 
 
 def _answer(
@@ -209,14 +215,33 @@ def _answer(
     """Returns the twins and relationships of a search, or `only` those among some twins."""
     kept = search.depths if only is None else only
     ids = sorted(kept)
-    models = search.models(ids)
+    models, retired = search.models(ids), search.retired(ids)
     ids.sort(key=search.depths.__getitem__)
+    links = [TracedRelationship(*e) for e in search.edges if e[0] in kept and e[2] in kept]
     return Graph(
         question,
         twin_id,
         search.scope.names,
         search.view.height,
         search.cut,
-        tuple([TracedTwin(each, models[each], search.depths[each]) for each in ids]),
-        tuple([TracedRelationship(*e) for e in search.edges if e[0] in kept and e[2] in kept]),
+        tuple([TracedTwin(t, models[t], search.depths[t], t in retired) for t in ids]),
+        tuple(links),
+        warnings=_retirement_warnings(twin_id, search.scope, retired, links),
     )
+
+
+def _retirement_warnings(
+    twin_id: str | None, scope: Scope, retired: set[str], links: list[TracedRelationship]
+) -> tuple[str, ...]:
+    """Says where a retired twin shapes an answer beyond its own entry, which is marked."""
+    if not retired:
+        return ()
+    if scope.skip_retired:  # then only the twin that was asked about can be
+        return (f"{twin_id} is retired, so none of its relationships counts.",)
+    ends = Counter(end for each in links for end in {each.source_id, each.target_id} & retired)
+    passed = sorted(each for each, count in ends.items() if count > 1 and each != twin_id)
+    if not passed:
+        return ()
+    more = f" and {len(passed) - 1:,} more" if len(passed) > 1 else ""
+    advice = "You can leave retired twins out (skip_retired=true)."
+    return (f"Some twins may be connected only through a retired one: {passed[0]}{more}. {advice}",)

@@ -14,12 +14,14 @@ from twinledger.client.records.chain import body_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.ledger.receipt import Event, EventKind, Firing, Outcome, Receipt, Refusal, firings
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.wording.operations import describe
 from twinledger.v1.operation_pb2 import Operation
 
@@ -34,7 +36,7 @@ class BlockSummary:
 
     Attributes:
         transactions: Their number; None if the mirror lacks the body or the reader may not see it.
-        certified_by: The members that signed a head above it.
+        certified_by: The members that signed it or a later block. They may have joined since.
     """
 
     height: int
@@ -92,6 +94,18 @@ def block(view: View, height: int) -> BlockSummary:
     if row is None:
         raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {view.height}")
     return _summary(view, row)
+
+
+def certifying_head(view: View) -> tuple[int, tuple[str, ...]] | None:
+    """Returns the block that the mirror's newest certificate is for, and the members that signed.
+
+    It covers all earlier blocks. After a recovery has cut blocks off, there is none for a moment.
+    """
+    proof = view.scalar(select(schema.mirror.c.proof))
+    if proof is None:
+        return None
+    signers = view.scalar(select(_BLOCKS.certified_by).order_by(_BLOCKS.height.desc()).limit(1))
+    return head_of(Bundle.decode(proof).head.certificate).height, tuple(signers.split())
 
 
 def hashes(view: View, heights: Collection[int]) -> dict[int, str]:

@@ -4,7 +4,7 @@ At an effective time, each part has the value with the latest time that is not a
 `queries.rebuilding.ByDeviceTime`. The node's own `Visibility` decides on every part.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final
@@ -15,7 +15,7 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading import history
+from twinledger.mirror.reading import history, units
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
@@ -34,6 +34,7 @@ from twinledger.twins.records import Origin, TwinRecord
 from twinledger.twins.state_kinds import COMMAND, CONTENT, leaf_records, twin_content
 
 INCOMING_MAX: Final = 1_000
+_IDS_PER_QUERY: Final = 500
 _FIELDS: Final = ("model", "owner", "retired", "successor")
 
 
@@ -48,12 +49,13 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     twin, moment = view.twin(twin_id), Moment.of(view, time_us)
     if moment.from_history:
         twin = _earlier_record(moment, twin)
-    models, commands = fetching.Models(view), _commands(moment, twin.twin_id)
+    models, commands = units.models_of(view), _commands(moment, twin.twin_id)
     every = sorted(_parts(moment, twin.twin_id), key=attrgetter("key"))
     contents = _contents(moment, twin.twin_id)
     keys = (*commands, *(each.path for each in contents), *(part.key for part in every))
     readable = {key for key in keys if view.visibility.reads(twin.twin_id, key)}
-    parts = [models.described(twin.model, part) for part in every if part.key in readable]
+    parts = _described(view, twin, [part for part in every if part.key in readable])
+    outgoing = [_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)]
     incoming = _incoming(moment, twin.twin_id)
     partial = not readable.issuperset(keys)
     if time_us is not None and not view.visibility.whole:
@@ -70,8 +72,8 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         series=tuple(_series(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)),
         commands=tuple(command for key, command in commands.items() if key in readable),
         contents=tuple(each for each in contents if each.path in readable),
-        outgoing=tuple(_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)),
-        incoming=tuple(incoming[:INCOMING_MAX]),
+        outgoing=_marked(moment, outgoing),
+        incoming=_marked(moment, incoming[:INCOMING_MAX]),
         more_incoming=len(incoming) > INCOMING_MAX,
         policy=_policy(view, twin.twin_id),
         partial=partial,
@@ -93,8 +95,49 @@ def one_value(
     readable = [key for key in keys if view.visibility.reads(twin.twin_id, key)]
     for key in readable:
         if value := fetching.readable_values(moment, [twin_id], key).get(twin_id):
-            return fetching.Models(view).described(twin.model, value)
+            return _described(view, twin, [value])[0]
     return next((each for each in _contents(moment, twin.twin_id) if each.path in readable), None)
+
+
+def retired_among(
+    view: View, twin_ids: Collection[str], time_us: int | None = None
+) -> frozenset[str]:
+    """Returns those of some twins that the reader sees and that are retired, now or at a time."""
+    twin, ids = alias(schema.twins, "retired_among").c, sorted(twin_ids)
+    was_retired = Moment.of(view, time_us).field(twin.twin_id, "retired")
+    query = select(twin.twin_id).where(twin.retired, was_retired, rights.sees(view, twin.twin_id))
+    return frozenset(
+        twin_id
+        for first in range(0, len(ids), _IDS_PER_QUERY)
+        for (twin_id,) in view.rows(
+            query.where(twin.twin_id.in_(ids[first : first + _IDS_PER_QUERY]))
+        )
+    )
+
+
+def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
+    """Returns relationships with the marks of their retired ends."""
+    ends = {end for each in links for end in (each.source_id, each.target_id)}
+    retired = retired_among(moment.view, ends, moment.time_us) if ends else ()
+    return tuple(
+        replace(x, source_retired=x.source_id in retired, target_retired=x.target_id in retired)
+        for x in links
+    )
+
+
+def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Value]:
+    """Returns values with their display names, and the units in which they were written."""
+    models, change = units.models_of(view), schema.changes.c
+    described = [models.described(twin.model, part) for part in parts]
+    if not any(each.unit for each in described):
+        return described
+    query = select(func.max(change.version)).filter_by(twin_id=twin.twin_id, key="model")
+    migrated = view.scalar(query) or 0
+    for index, each in enumerate(described):
+        if each.unit and each.version is not None and each.version < migrated:
+            earlier = history.model_at(view, twin.twin_id, version=each.version)
+            described[index] = replace(each, unit=models.unit(earlier, each.key) or each.unit)
+    return described
 
 
 def _under(parts: Sequence[Value], *prefixes: str) -> list[Value]:

@@ -1,7 +1,7 @@
 """The updates of twins, read back from their transactions and redacted by the node's own code."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import Any, Final
@@ -11,12 +11,14 @@ from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, s
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
 from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading import arrivals, incoming
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     HistoryEntry,
@@ -27,7 +29,7 @@ from twinledger.mirror.reading.answers import (
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import clamped, logged_keys
+from twinledger.mirror.reading.sql.lookups import Rows, clamped, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of
@@ -47,6 +49,9 @@ _NEWEST_BYTES_MAX: Final = 4 << 20
 BLOCKS_EXAMINED: Final = 1_000
 """The most blocks in which one question looks for updates of any twin."""
 
+_LOOKBACK: Final = 10_000
+_CANDIDATES: Final = 50
+"""Of the updates with a later time, so many are read to find one that the reader may read."""
 _WITHHELD: Final = "made a change that this identity may not read"
 _UPDATES: Final = schema.updates.c
 EFFECTIVE_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
@@ -84,20 +89,109 @@ def of_twin(
     query = _locations().where(_UPDATES.twin_id == twin_id, _UPDATES.height <= paging.view.height)
     if paging.position:
         query = query.where(_UPDATES.version < paging.position[0])
-    if until_us is not None and view.visibility.whole:  # others may not learn a withheld time
-        has_samples = _UPDATES.kind == EventKind.SAMPLES_RECORDED.value
-        query = query.where(or_(_is_until(until_us), has_samples))
     examined = limit if until_us is None else PAGE_MAX
-    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(examined + 1))
-    updates, version = list[TwinUpdate](), 0
+    query = query.where(_may_be_until(view, until_us)).order_by(_UPDATES.version.desc())
+    rows = view.rows(query.limit(examined + 1))
+    updates, last = _first_updates(view, rows, examined, limit, until_us)
+    return paging.page(_entries(view, twin.twin_id, updates), last and [last.version])
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """A page of a twin's updates, and of those that made or removed relationships to it.
+
+    Attributes:
+        page: The newest first.
+        has_all_links: False if there are too many such relationships to look at all of them.
+    """
+
+    page: Page[HistoryEntry]
+    has_all_links: bool
+
+
+def timeline(
+    view: View, twin_id: str, *, until_us: int | None, limit: int, after: str | None = None
+) -> Timeline:
+    """Returns what `of_twin` does, and in between the changes of the relationships to the twin."""
+    check_limit(limit)
+    view.twin(twin_id)
+    paging = Paging.resume(view, after, ("timeline", twin_id, until_us), int, int, int)
+    where = [_UPDATES.height <= paging.view.height, _may_be_until(view, until_us)]
+    if paging.position:
+        where.append(
+            tuple_(*_POSITION) < tuple_(*(literal(n, BigInteger) for n in paging.position))
+        )
+    examined = limit if until_us is None else PAGE_MAX
+    own = _locations().where(_UPDATES.twin_id == twin_id).order_by(_UPDATES.version.desc())
+    links, has_all_links = incoming.updates(view, twin_id)
+    links = links.order_by(*(column.desc() for column in _POSITION))
+    rows = [
+        row for each in (own, links) for row in view.rows(each.where(*where).limit(examined + 1))
+    ]
+    rows.sort(key=_position_of, reverse=True)
+    updates, last = _first_updates(view, rows, examined, limit, until_us)
+    entries = [_entries(view, TwinId(each.twin_id), [each])[0] for each in updates]
+    return Timeline(paging.page(entries, last and _position_of(last)), has_all_links)
+
+
+def _may_be_until(view: View, until_us: int | None) -> Sql:
+    if until_us is None or not view.visibility.whole:  # others may not learn a withheld time
+        return true()
+    return or_(_is_until(until_us), _UPDATES.kind == EventKind.SAMPLES_RECORDED.value)
+
+
+def _first_updates(
+    view: View, rows: Sequence[Row[Any]], examined: int, limit: int, until_us: int | None
+) -> tuple[list[TwinUpdate], Row[Any] | None]:
+    """Returns a page's updates and, if more rows follow, the last row that it has used up."""
+    updates, used = list[TwinUpdate](), 0
     for message in _read(view, rows[:examined], BYTES_MAX):
-        update, version = TwinUpdate.from_message(view.visibility.update(message)), message.version
+        update, used = TwinUpdate.from_message(view.visibility.update(message)), used + 1
         if until_us is None or _first_time_us(update) <= until_us:
             updates.append(update)
         if len(updates) == limit:
             break
-    more = bool(rows) and rows[-1].version < version
-    return paging.page(_entries(view, twin.twin_id, updates), [version] if more else None)
+    return updates, rows[used - 1] if used < len(rows) else None
+
+
+def follows_later_date(view: View, update: TwinUpdate) -> bool:
+    """Returns whether a readable update shortly before this one of its twin states a later time."""
+    if update.origin.observed_at_us is None:
+        return False
+    query = _locations().where(
+        _UPDATES.twin_id == update.twin_id,
+        _UPDATES.version.between(update.version - _LOOKBACK, update.version - 1),
+        _UPDATES.observed_at_us > update.origin.observed_at_us,
+    )
+    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(_CANDIDATES))
+    return any(True for _ in disclosed(view, _read(view, rows, BYTES_MAX)))
+
+
+def sample_marks(view: View, update: TwinUpdate, key: str, time_us: int) -> tuple[bool, bool]:
+    """Returns whether an update's sample is out of order, and whether its time had one before."""
+    rows = Rows.logged(view, key)
+    column = rows.table.c
+    earlier = rows.of(update.twin_id, column.time_us).where(column.version < update.version)
+    previous_us = view.scalar(earlier.where(column.time_us == time_us).limit(1))
+    sample = (time_us, update.version, True)
+    return arrivals.marks(view, update.twin_id, key, [sample], previous_us)[0]
+
+
+def model_at(view: View, twin_id: str, *, version: int = INT_MAX, height: int = INT_MAX) -> str:
+    """Returns a twin's model at a version or after a block; its present one if that is unknown."""
+    present, change = view.twin(twin_id).model, schema.changes.c
+    query = select(change.text).where(change.twin_id == twin_id, change.key == "model")
+    query = query.where(change.version <= version, change.height <= height)
+    query = query.order_by(change.version.desc()).limit(1)
+    model: str | None = view.once(("model", twin_id, version, height), lambda: view.scalar(query))
+    return present if model is None else model
+
+
+def of_transaction(view: View, height: int, index: int, operations: range) -> list[HistoryEntry]:
+    """Returns the readable updates that some operations of a transaction made."""
+    messages = (x for x in updates_in(view, height, index)[0] if x.operation_index in operations)
+    updates = map(TwinUpdate.from_message, disclosed(view, messages))
+    return [_entries(view.briefly(), TwinId(each.twin_id), [each])[0] for each in updates]
 
 
 def raised(
@@ -238,6 +332,10 @@ def _pair(cursor: Cursor) -> Sql:
 
 def _cursor_of(row: Row[Any]) -> Cursor:
     return Cursor(row.height, row.transaction_index)
+
+
+def _position_of(row: Row[Any]) -> tuple[int, int, int]:
+    return row.height, row.transaction_index, row.operation_index
 
 
 def _locations() -> Select[Any]:

@@ -19,7 +19,7 @@ from twinledger.mirror.reading.chain import BlockSummary
 from twinledger.mirror.reading.menus import twins_by_model
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
@@ -32,7 +32,7 @@ _PROPOSALS_EXAMINED: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Counts:
-    """The numbers of things that an identity may see."""
+    """The numbers of things that an identity may see. `twins` includes `retired_twins`."""
 
     twins: int
     relationships: int
@@ -42,6 +42,7 @@ class Counts:
     members: int
     identities: int
     open_proposals: int
+    retired_twins: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,13 +96,21 @@ def last_active_us(view: View) -> int:
 
 
 def rates(
-    view: View, *, every_us: int = 60_000_000, periods: int = 60, until_us: int | None = None
+    view: View,
+    *,
+    every_us: int = 60_000_000,
+    periods: int = 60,
+    until_us: int | None = None,
+    offset_us: int = 0,
 ) -> tuple[Rate, ...]:
-    """Returns the rates of the last periods up to a time, by default now; the oldest first."""
+    """Returns the rates of the last periods up to a time, by default now; the oldest first.
+
+    Periods begin at the round times of a clock that is `offset_us` ahead of UTC.
+    """
     check_limit(periods, name="the number of periods")
     check_limit(every_us, 366 * DAY_US, "the length of a period")
     until_us = view.visibility.time_us if until_us is None else until_us
-    first_us = (until_us // every_us - periods + 1) * every_us
+    first_us = ((until_us + offset_us) // every_us - periods + 1) * every_us - offset_us
     block = schema.blocks.c
     contents = (block.transactions, block.updates, block.samples)
     number, *parts = (
@@ -118,6 +127,13 @@ def rates(
         disclosed = [each if view.visibility.whole else None for each in rest]
         result.append(Rate(from_us, from_us + every_us, blocks, *disclosed))
     return tuple(result)
+
+
+def samples_since(view: View, time_us: int) -> int | None:
+    """Returns how many samples were recorded from a time on; None unless the reader reads all."""
+    block = schema.blocks.c
+    query = select(_sum(block.samples)).where(block.time_us >= time_us, block.height <= view.height)
+    return int(view.scalar(query)) if view.visibility.whole else None
 
 
 def _sum(column: Sql) -> Sql:
@@ -151,7 +167,16 @@ def _counts(view: View, agreed: Consortium) -> Counts:
         members=len(members),
         identities=count(schema.identities, ~identity.revoked, identity.member.in_(members)),
         open_proposals=sum(consortium.proposal(view, n).status == Status.OPEN for (n,) in numbers),
+        retired_twins=_retired_twins(view),
     )
+
+
+def _retired_twins(view: View) -> int:
+    counts, twin = schema.twin_counts.c, alias(schema.twins, "retired_twins").c
+    if view.visibility.whole:
+        return int(view.scalar(select(_sum(counts.count)).where(counts.retired)))
+    visible = twin.twin_id.in_(rights.candidates(view)), rights.sees(view, twin.twin_id)
+    return int(view.scalar(select(func.count(twin.twin_id)).where(twin.retired, *visible)))
 
 
 def _mirror_alarms(progress: Progress) -> Iterator[Alarm]:

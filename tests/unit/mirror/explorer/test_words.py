@@ -81,6 +81,10 @@ def test_a_time_in_an_address_is_read_back_exactly(time_us):
     assert time_of("at", words.time_parameter(time_us)) == time_us
 
 
+def test_a_day_of_this_year_has_its_year_beside_one_of_another():
+    assert len(words.day(words.now_us(), beside_us=0).split()) == 3
+
+
 def test_a_time_without_a_zone_is_in_utc():
     assert time_of("at", "2025-06-02T00:00") == JUNE_2_2025_US
     assert time_of("at", "2025-06-02T02:00+02:00") == JUNE_2_2025_US

@@ -46,8 +46,8 @@ def parsed(svg: str) -> Element:
 def test_graphml_comes_back_from_networkx_with_parallel_relationships_and_hostile_text() -> None:
     network = nx.read_graphml(BytesIO(formats.written(PAIR, Format.GRAPHML)))
     assert dict(network.nodes(data=True)) == {
-        "a": {"model": HOSTILE, "depth": 0},
-        "b": {"model": "nul\\u0000", "depth": 1},
+        "a": {"model": HOSTILE, "depth": 0, "retired": False},
+        "b": {"model": "nul\\u0000", "depth": 1, "retired": False},
     }
     assert sorted(network.edges(data="name")) == [
         ("a", "b", "cools"),

@@ -119,6 +119,16 @@ def test_every_spelling_of_a_geographic_position_is_found_and_may_move(tmp_path:
     assert plan.extent == ((8, 47), (9, 47.5))
 
 
+def test_a_map_has_retired_twins_only_if_it_asks_for_them(tmp_path: Path) -> None:
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        create(mirrored, "", a={"x": 0, "y": 0}, b={"x": 1, "y": 1}, pipe={})
+        ends = op.relate("a", "to", "pipe"), op.relate("pipe", "to", "b")
+        mirrored.run(*ends, op.retire_twin("pipe"))
+        assert ask(mirrored, maps.draw).twin_ids == ["a", "b"]
+        plan = ask(mirrored, maps.draw, filters.Filter(retired=True))
+        assert (plan.twin_ids, plan.retired) == (["pipe"], True)
+
+
 def test_one_absurd_position_stays_outside_the_picture(tmp_path: Path) -> None:
     with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
         houses = {f"house-{n}": {"x": n, "y": n % 3} for n in range(10)}

@@ -5,11 +5,11 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import RULE_KINDS, EventKind, Outcome
 from twinledger.ledger.untrusted import excerpt, shortened
-from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer import claims, elements, frame, updates, verifying, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import firings, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import chain, rules
+from twinledger.mirror.reading import chain, history, rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
 from twinledger.mirror.reading.view import View
@@ -20,13 +20,14 @@ _PAGE: Final = 25
 _BRIEF_MAX: Final = 160
 _SENTENCE_MAX: Final = 2_000
 _ABOUT_RULES: Final = (EventKind.RULE_ADDED, EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
+_WORDED: Final = ("create_twin", "update_twin", "record", "relate", "unrelate")
 _NO_EFFECT: Final = {Outcome.REJECTED: "rejected", Outcome.NOT_CONSUMED: "did not count"}
 
 
 async def show_blocks(visit: Visit) -> None:
     """Fills the list of blocks, whose first page stays up to date."""
     after = visit.parameter("after") or None
-    subtitle = "The ledger's pages, the newest first. Each holds transactions, and is signed."
+    subtitle = "The ledger's pages, the newest first. A signature on one covers all before it."
     with frame.heading("Blocks", subtitle).actions:
         frame.search_box()
     region = Region(
@@ -40,7 +41,7 @@ async def show_blocks(visit: Visit) -> None:
 
 
 def _blocks(visit: Visit, page: Page[BlockSummary]) -> None:
-    headings = ("Block", "Time", "Age", "Signed by", "Transactions")
+    headings = ("Block", "Time", "Age", "It or a later block signed by", "Transactions")
     with elements.card(), elements.table(headings, numeric=[4]) as cell:
         for block in page.items:
             with cell():
@@ -69,7 +70,7 @@ async def show_block(visit: Visit) -> None:
         verifying.button(visit, claims.of_block(visit, height))
     with frame.columns() as (wide, narrow):
         with narrow:
-            _certificate(block)
+            _certificate(block, await visit.ask(chain.certifying_head))
         try:
             page = await visit.ask(chain.transactions, height, limit=_PAGE, after=after)
         except LedgerError as error:
@@ -82,10 +83,20 @@ async def show_block(visit: Visit) -> None:
             _transactions(visit, block, page)
 
 
-def _certificate(block: BlockSummary) -> None:
+def signatures_text(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) -> str:
+    """Says who signed which block. Those who signed a later one may have joined after this one."""
+    if head is None:
+        return f"This block or a later one is signed by {phrases.listing(block.certified_by)}."
+    height, signers = head[0], phrases.listing(head[1])
+    if height == block.height:
+        return f"Signed by {signers}."
+    return f"The later block {height:,} is signed by {signers}. Its hash covers this block."
+
+
+def _certificate(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) -> None:
     header = block.header
     with elements.card("Certificate"):
-        elements.line(f"Signed by {phrases.listing(block.certified_by)}.")
+        elements.line(signatures_text(block, head))
         with Tag("details"):
             Tag("summary", text="Hashes")
             hashes = {
@@ -159,7 +170,7 @@ async def show_transaction(visit: Visit) -> None:
         elements.alarm("The ledger rejected it. It changed nothing.", reason)
     with frame.columns() as (wide, narrow):
         with wide:
-            _operations(visit, transaction)
+            await _operations(visit, transaction)
             if any(event.kind in RULE_KINDS for event in transaction.events):
                 await _consequences(visit, transaction_id)
         with narrow, elements.card("In the ledger"):
@@ -174,7 +185,7 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
 
     def read(view: View) -> tuple[list[firings.Listed], str | None]:
         page = rules.firings(view, transaction_id=transaction_id, limit=_PAGE, after=after)
-        return firings.with_units(view, page.items), page.next
+        return firings.described(view, page.items), page.next
 
     explained, cursor = await visit.ask(read)
     with elements.card("What rules did then", "the last first"):
@@ -185,18 +196,37 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
     sentences.more(visit, cursor, "More", "First page")
 
 
-def _operations(visit: Visit, transaction: Transaction) -> None:
+def _updates(view: View, transaction: Transaction, indexes: range) -> dict[int, updates.Update]:
+    """Returns the readable updates among some operations, by their index."""
+    entries = history.of_transaction(view, transaction.height, transaction.index, indexes)
+    return {each.entry.update.operation_index: each for each in updates.described(view, entries)}
+
+
+async def _operations(visit: Visit, transaction: Transaction) -> None:
     first, total = visit.number("from") or 0, len(transaction.sentences)
+    indexes = range(first, min(total, first + _PAGE))
+    by_index = await visit.ask(_updates, transaction, indexes)
     with elements.card(plural(total, "change")):
-        for index in range(first, min(total, first + _PAGE)):
+        for index in indexes:
             with elements.line(classes="entry"):
-                sentence = _asked(transaction) + transaction.sentences[index]
-                sentence = shortened(sentence[0].upper() + sentence[1:], _SENTENCE_MAX)
-                elements.line(f"{sentence}.", "grows")
-                for event in transaction.events[index : index + 1]:
-                    if event.version:
-                        elements.twin_link(event.subject).classes("fixed-size")
-                    elif event.kind in _ABOUT_RULES:
-                        elements.rule_link(event.subject, "name fixed-size")
+                _operation(transaction, index, by_index.get(index))
     following = str(first + _PAGE) if first + _PAGE < total else None
     sentences.more(visit, following, "More", "First page", "from")
+
+
+def _operation(transaction: Transaction, index: int, update: updates.Update | None) -> None:
+    """Adds an operation as it was signed; a usual update also in its model's words."""
+    sentence = shortened(_asked(transaction) + transaction.sentences[index], _SENTENCE_MAX)
+    if update and update.entry.update.kind in _WORDED:
+        with elements.line(classes="grows"):
+            sentences.summary(update)
+            elements.note(f"As signed: {sentence}.")
+        return
+    elements.line(f"{sentence[0].upper()}{sentence[1:]}.", "grows")
+    for event in transaction.events[index : index + 1]:
+        if event.version:
+            retired = update is not None and event.subject in update.retired
+            with elements.line(classes="fixed-size"):
+                elements.twin_link(event.subject, retired=retired)
+        elif event.kind in _ABOUT_RULES:
+            elements.rule_link(event.subject, "name fixed-size")

@@ -6,14 +6,14 @@ from typing import Final, NamedTuple
 from twinledger.client.records.twins import ChangedProperty
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.explorer import elements, listings, words
+from twinledger.mirror.explorer import elements, listings, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import history, rules
+from twinledger.mirror.explorer.vocabulary import Vocabulary
+from twinledger.mirror.reading import details, history, rules
 from twinledger.mirror.reading.answers import HistoryEntry
 from twinledger.mirror.reading.rules import ExplainedFiring, FiringEffect, RuleInput, RuleVersion
-from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import Action
 
@@ -25,39 +25,49 @@ _EVENTS_MAX: Final = 5
 
 
 class Listed(NamedTuple):
-    """A firing, the units of its inputs by key, and whether the reader may open its cause."""
+    """A firing, and whether the reader may open its cause.
+
+    Attributes:
+        models: The words of the twins that it names, by their ids.
+        retired: Those of them that are retired now.
+    """
 
     firing: ExplainedFiring
-    units: Mapping[str, str]
+    models: Mapping[str, Vocabulary]
+    retired: frozenset[str]
     cause_is_readable: bool
 
 
-def with_units(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
-    """Returns firings with the units that their twins' models have now."""
-    models, explained = Models(view), []
+def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
+    """Returns firings with the words of the models that their twins had then."""
+    explained = []
     for firing in firings:
-        model = view.twin(firing.twin_id).model
-        units = {each.key: models.unit(model, each.key) for each in firing.inputs}
+        named = {firing.twin_id, *(each.update.twin_id for each in firing.effects[:_EFFECTS_MAX])}
+        models = {
+            each: vocabulary.of_model(view, history.model_at(view, each, height=firing.height))
+            for each in named
+        }
         own = any(each.startswith(f"{view.reader.member}/") for each in firing.authors)
-        explained.append(Listed(firing, units, view.visibility.whole or own))
+        retired = details.retired_among(view, named)
+        explained.append(Listed(firing, models, retired, view.visibility.whole or own))
     return explained
 
 
 def entry(explained: Listed, *, with_cause: bool = True) -> None:
     """Adds a firing: its condition, the values before and after, its effects and its cause."""
-    firing, units, cause_is_readable = explained
+    firing = explained.firing
     with elements.line(classes="entry firing"):
         sentences.when(firing.time_us)
         with elements.line(classes="grows"):
             with elements.line():
                 elements.rule_link(f"{firing.rule}@{firing.version}", "name")
                 elements.text(" failed for " if firing.failed else " fired for ")
-                elements.twin_link(firing.twin_id)
+                elements.twin_link(firing.twin_id, retired=firing.twin_id in explained.retired)
             with Tag("dl", "why"):
-                _reasons(firing, units)
-                _outcome(firing)
+                _reasons(firing, explained.models[firing.twin_id])
+                _outcome(explained)
                 if with_cause:
-                    _cause(firing, linked=cause_is_readable)
+                    _cause(firing, linked=explained.cause_is_readable)
 
 
 def _row(label: str) -> Tag:
@@ -65,25 +75,27 @@ def _row(label: str) -> Tag:
     return Tag("dd")
 
 
-def _reasons(firing: ExplainedFiring, units: Mapping[str, str]) -> None:
+def _reasons(firing: ExplainedFiring, model: Vocabulary) -> None:
     if firing.condition:
         with _row("Formula"):
             listings.inline(shortened(firing.condition, _CONDITION_MAX))
     if firing.inputs:
         with _row("Read"):
             for each in firing.inputs[:_INPUTS_MAX]:
-                _input(each, units[each.key])
+                _input(each, model)
             _rest(len(firing.inputs) - _INPUTS_MAX)
 
 
-def _input(read: RuleInput, unit: str) -> None:
+def _input(read: RuleInput, model: Vocabulary) -> None:
     def written(content: CanonicalValue, *, present: bool) -> str:
         # Not rounded: 39.999 must not read as 40 beside `< 40`.
-        return words.exact(content, unit) if present else "no value"
+        return model.exact(read.key, content) if present else "no value"
 
     before = written(read.before, present=read.had_value)
     after = written(read.after, present=read.has_value)
-    with elements.line(f"{words.key(read.key)} "):
+    with elements.line():
+        elements.term(model.name(read.key), words.key(read.key))
+        elements.text(" ")
         if not read.known:
             elements.text("is hidden from you, too large or pruned", "quiet")
             return
@@ -95,7 +107,8 @@ def _input(read: RuleInput, unit: str) -> None:
         elements.text(after, "value")
 
 
-def _outcome(firing: ExplainedFiring) -> None:
+def _outcome(explained: Listed) -> None:
+    firing = explained.firing
     if firing.failed:
         with _row("Failed"):
             detail = firing.detail.rstrip(".") or "only admins and auditors see the particulars"
@@ -105,39 +118,41 @@ def _outcome(firing: ExplainedFiring) -> None:
         return
     with _row("Did"):
         for each in firing.effects[:_EFFECTS_MAX]:
-            _effect(each)
+            _effect(each, explained)
         _rest(len(firing.effects) - _EFFECTS_MAX)
         if not firing.effects:
             elements.line("nothing that you may read", "quiet")
 
 
-def _effect(effect: FiringEffect) -> None:
+def _effect(effect: FiringEffect, explained: Listed) -> None:
     """Adds an effect in a few words, around a link to the twin that it changed."""
     update, operation = effect.update, effect.update.operation
-    changes = ", ".join(map(_change, update.changes)) if update.kind else ""
+    model = explained.models[update.twin_id]
+    changes = ", ".join(_change(each, model) for each in update.changes) if update.kind else ""
     match update.kind:
         case "create_twin":
-            before = f"created {words.model(operation.create_twin.model or 'the twin')} "
+            before = f"created {model.kind if model.model else 'the twin'} "
             after = f" with {changes}" if changes else ""
         case "relate":
-            before = "noted that "
-            after = f" {words.relationship(operation.relate.name)} {operation.relate.target_id}"
+            before = "linked "
+            after = f" → {model.relationship(operation.relate.name)} → {operation.relate.target_id}"
         case "update_twin":
             before, after = "changed ", f": {changes}" if changes else ""
         case "send_command":
-            before, after = f"sent the command {operation.send_command.name} to ", ""
+            before, after = f"sent the command {model.name(operation.send_command.name)} to ", ""
         case "raise_event":
             before, after = f"raised the event {sentences.event_text(update)} on ", ""
         case _:
             before, after = "changed ", ""
     with elements.line(before):
-        elements.twin_link(update.twin_id)
+        elements.twin_link(update.twin_id, retired=update.twin_id in explained.retired)
         elements.text(shortened(after, _SENTENCE_MAX))
 
 
-def _change(change: ChangedProperty) -> str:
-    content = "removed" if change.action is Action.DELETE else words.exact(change.value)
-    return f"{words.key(f'{change.section}/{change.path}')} {content}"
+def _change(change: ChangedProperty, model: Vocabulary) -> str:
+    key = f"{change.section}/{change.path}"
+    content = "removed" if change.action is Action.DELETE else model.exact(key, change.value)
+    return f"{model.name(key)} {content}"
 
 
 def _rest(count: int) -> None:

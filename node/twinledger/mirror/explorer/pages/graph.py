@@ -1,13 +1,14 @@
 """Questions about relationships: a form, the answer as a sentence and a picture, and files."""
 
+from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from nicegui import ui
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -15,14 +16,15 @@ from twinledger.mirror.graphs import formats, questions
 from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
 from twinledger.mirror.graphs.formats import Format
 from twinledger.mirror.reading import menus
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.headers import file_name
 from twinledger.proofs.wording.phrases import plural
 
 _QUESTIONS: Final = {
     Question.AROUND: "Around it",
-    Question.DOWNSTREAM: "Downstream",
-    Question.UPSTREAM: "Upstream",
+    Question.DOWNSTREAM: "Where it leads",
+    Question.UPSTREAM: "What leads to it",
     Question.IMPACT: "If it fails",
     Question.PATH: "Shortest path",
     Question.CYCLES: "Cycles",
@@ -39,6 +41,15 @@ _LISTED_MAX: Final = 100
 _MODELS_MAX: Final = 8
 _CYCLES_MAX: Final = 10
 _INDENT_MAX: Final = 10
+
+
+class _Answer(NamedTuple):
+    """An answer, its picture, the notes on what that lacks, and the names of its main models."""
+
+    graph: Graph
+    picture: str
+    notes: list[str]
+    kinds: dict[str, str]
 
 
 async def show(visit: Visit) -> None:
@@ -58,8 +69,10 @@ async def show(visit: Visit) -> None:
             elements.empty(f"From {twin_id} to where?", "Enter the twin at which the path ends.")
         return
 
-    async def load() -> tuple[Graph, str, list[str]]:
-        return await visit.ask(_pictured, question, dict(visit.parameters), _scope(visit, question))
+    async def load() -> _Answer:
+        where = parse_search("" if question in questions.UNFILTERED else visit.parameter("q"))
+        scope = _scope(visit, question)
+        return await visit.ask(_pictured, question, dict(visit.parameters), scope, where)
 
     region = Region("the answer", load, partial(_draw, visit))
     span = await visit.ask(menus.span)
@@ -71,13 +84,13 @@ def _scope(visit: Visit, question: Question) -> Scope:
     names = tuple(visit.parameter("names").replace(",", " ").split())
     steps = visit.number("steps")
     usual = _AROUND_STEPS if question is Question.AROUND else STEPS_MAX
-    return Scope(names, usual if steps is None else steps, time_us=visit.time())
+    skips = visit.parameter("skip_retired") == "true"
+    return Scope(names, usual if steps is None else steps, time_us=visit.time(), skip_retired=skips)
 
 
 def _pictured(
-    view: View, question: Question, parameters: dict[str, str], scope: Scope
-) -> tuple[Graph, str, list[str]]:
-    """Returns the answer, its picture, and the notes on what that lacks."""
+    view: View, question: Question, parameters: dict[str, str], scope: Scope, where: Filter
+) -> _Answer:
     graph = questions.answer(
         view,
         question,
@@ -86,9 +99,27 @@ def _pictured(
         target_id=parameters.get("target", "").strip(),
         backwards=bool(parameters.get("backwards")),
     )
-    at = {"at": parameters.get("at")}
-    picture = formats.picture(graph, lambda twin: elements.address(f"/twins/{twin}", at))
-    return graph, picture, formats.picture_notes(graph)
+    notes, at = [], {"at": parameters.get("at")}
+    if where != EVERY_TWIN:
+        graph = questions.filtered(view, graph, replace(scope, time_us=None), where)
+        notes.append("Only the twins that match the filter now are counted and drawn.")
+    picture = formats.picture(
+        _with_display_names(view, graph), lambda twin: elements.address(f"/twins/{twin}", at)
+    )
+    kinds = vocabulary.kinds(view, list(graph.models)[:_MODELS_MAX])
+    return _Answer(graph, picture, [*notes, *formats.picture_notes(graph)], kinds)
+
+
+def _with_display_names(view: View, graph: Graph) -> Graph:
+    """Returns an answer with only the relationships of its picture, named as their models do."""
+    drawn = {twin.id: twin.model for twin in graph.twins[: formats.PICTURE_TWINS_MAX]}
+    models = vocabulary.of_models(view, drawn.values())
+    links = (
+        replace(each, name=models[drawn[each.source_id]].name(each.name))
+        for each in graph.relationships
+        if each.source_id in drawn and each.target_id in drawn
+    )
+    return replace(graph, relationships=tuple(links))
 
 
 def _form(visit: Visit, question: Question) -> None:
@@ -106,6 +137,13 @@ def _form(visit: Visit, question: Question) -> None:
         steps = elements.field("Steps at most", "steps", visit.parameter("steps"), "number")
         steps.set(min=1, max=STEPS_MAX)
         steps.set(placeholder=_AROUND_STEPS if question is Question.AROUND else "all")
+        if question not in questions.UNFILTERED:
+            elements.field("Only these twins", "q", visit.parameter("q"), placeholder="model=Pump")
+        if question is not Question.IMPACT:
+            choices = {"": "Mark them", "true": "Leave them out"}
+            elements.choice(
+                "Retired twins", "skip_retired", choices, visit.parameter("skip_retired")
+            )
         Tag("button", "button", "Ask", type="submit")
 
 
@@ -124,22 +162,23 @@ async def _invite(visit: Visit) -> None:
                 elements.link(text, address, "chip")
 
 
-def _draw(visit: Visit, answer: tuple[Graph, str, list[str]]) -> None:
-    graph, picture, notes = answer
+def _draw(visit: Visit, answer: _Answer) -> None:
+    graph, picture, notes, kinds = answer
+    elements.warnings(graph.warnings)
     has_list = graph.parts[1:] or (graph.question is Question.CYCLES and graph.paths)
     with elements.line(classes="columns" if has_list else ""):
         with elements.card(classes="stack close"):
             with elements.line(classes="apart"):
-                Tag("h2", "name", graph.title)
+                Tag("h2", "name", _title(graph))
                 with elements.line(classes="beside"):
                     elements.note("Save as")
                     for form, label in _FILES.items():
                         elements.button(label, partial(_save, visit, graph, form))
             Tag("p", text=_sentence(graph, visit.parameter("target")), role="status")
-            _models(graph)
+            _models(graph, kinds)
             if notes:
                 elements.note(" ".join(notes))
-            if graph.relationships:
+            if graph.relationships or graph.others:
                 # The one piece of markup in the explorer: `formats` writes it with a serialiser.
                 ui.html(picture, sanitize=False).classes("graph-picture")
         if has_list and graph.parts:
@@ -153,6 +192,14 @@ async def _save(visit: Visit, graph: Graph, form: Format) -> None:
     ui.download.content(content, file_name(graph.file_stem, form), form.media_type)
 
 
+def _title(graph: Graph) -> str:
+    """Avoids "upstream", which is wrong for a work order that points to its machine."""
+    return {
+        Question.DOWNSTREAM: f"Where {graph.twin_id} leads",
+        Question.UPSTREAM: f"What leads to {graph.twin_id}",
+    }.get(graph.question, graph.title)
+
+
 def _sentence(graph: Graph, target_id: str) -> str:
     """Returns the answer in a sentence or two."""
     number = len(graph.others)
@@ -162,11 +209,11 @@ def _sentence(graph: Graph, target_id: str) -> str:
     within = f", within {steps}" if number else ""
     none = "None was found within the limits." if graph.cut else "There is none."
     sentence = {
-        Question.DOWNSTREAM: f"{twins} lie{ending} downstream{within}.",
-        Question.UPSTREAM: f"{twins} lie{ending} upstream{within}.",
+        Question.DOWNSTREAM: f"Its relationships lead to {twins.lower()}{within}.",
+        Question.UPSTREAM: f"Relationships lead to it from {twins.lower()}{within}.",
         Question.AROUND: f"{twins} {are} connected to it{within}.",
         Question.IMPACT: f"{twins} lose{ending} {'their' if number > 1 else 'its'} supply."
-        " Twins downstream that can be supplied another way do not count.",
+        " Twins that can be supplied another way do not count. Retired twins supply nothing.",
         Question.PATH: f"It reaches {target_id} in {steps}." if graph.paths else none,
         Question.CYCLES: f"Cycles pass through {plural(len(graph.twins), 'twin')}."
         if graph.paths
@@ -178,13 +225,15 @@ def _sentence(graph: Graph, target_id: str) -> str:
     return sentence + (f" Followed: {', '.join(graph.names)}." if graph.names else "")
 
 
-def _models(graph: Graph) -> None:
+def _models(graph: Graph, kinds: dict[str, str]) -> None:
     counts = list(graph.models.items())
     with elements.line(classes="region beside"):
         for model, count in counts[:_MODELS_MAX]:
-            elements.badge(f"{words.model(model)}: {count:,}")
+            elements.badge(f"{kinds[model]}: {count:,}")
         if others := sum(count for _, count in counts[_MODELS_MAX:]):
             elements.badge(f"others: {others:,}")
+        if retired := sum(twin.retired for twin in graph.others):
+            elements.badge(f"of these retired: {retired:,}", "attention")
 
 
 def _cycles(graph: Graph) -> None:
@@ -197,10 +246,11 @@ def _cycles(graph: Graph) -> None:
 
 
 def _parts_list(graph: Graph, at: str) -> None:
+    retired = {twin.id for twin in graph.twins if twin.retired}
     with elements.card("Parts list"):
         for part in graph.parts[:_LISTED_MAX]:
             with elements.line().style(f"padding-left: {min(part.depth, _INDENT_MAX) * 16}px"):
-                elements.twin_link(part.twin_id, at)
+                elements.twin_link(part.twin_id, at, retired=part.twin_id in retired)
                 if part.repeated:
                     elements.text(" see above", "note")
                 elif part.used_by > 1:

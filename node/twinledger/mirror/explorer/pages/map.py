@@ -1,42 +1,57 @@
 """The map: twins where they are, coloured by a number that moves with the time slider."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.explorer import claims, elements, frame, map_canvas, units, verifying, words
-from twinledger.mirror.explorer.charts import TimeChart
+from twinledger.mirror.explorer import (
+    claims,
+    drawings,
+    elements,
+    frame,
+    map_canvas,
+    units,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
+from twinledger.mirror.explorer.charts import Drawing, TimeChart
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.map_canvas import MapCanvas, Reading
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.maps import Map, Scale
-from twinledger.mirror.reading import filters, samples, twins
+from twinledger.mirror.reading import plots, twins
 from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
+from twinledger.mirror.reading.filters import parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
 
 _NONE: Final = "none"
-_CHART_POINTS: Final = 120
+_RETIRED: Final = "Retired twins are left out; retired=true shows them."
+_CODES_MAX: Final = 20
 
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
     heading, search = frame.heading("Map"), visit.parameter("q")
-    plan = await visit.ask(maps.draw, filters.parse_search(search))
+    plan = await visit.ask(maps.draw, parse_search(search))
+    elements.warnings(plan.warnings)
     if not plan.dots:
         with elements.card():
             if search:
-                elements.empty("No twin matches.", "Empty the filter to see them all.")
+                elements.empty("No twin matches.", f"Empty the filter to see others. {_RETIRED}")
             else:
                 elements.empty("There are no twins that you may see.", "They will appear here.")
         if search:
             _filter(visit)
         return
-    page = _MapPage(visit, plan)
+    page = _MapPage(visit, plan, await visit.ask(vocabulary.of_models, plan.models.values()))
     await page.choose_quantities(heading.actions.classes("map-choices"))
     await page.card.choose(visit.parameter("twin"))
     await page.paint()
@@ -45,9 +60,11 @@ async def show(visit: Visit) -> None:
 class _MapPage:
     """The picture with its slider, the chosen twin, and the legend."""
 
-    def __init__(self, visit: Visit, plan: Map) -> None:
-        self._visit, self._plan = visit, plan
+    def __init__(self, visit: Visit, plan: Map, models: Mapping[str, Vocabulary]) -> None:
+        self._visit, self._plan, self._models = visit, plan, models
         self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
+        if plan.retired:
+            elements.warnings(["Every dot on this map is a retired twin."])
         if plan.cut:
             elements.alarm(
                 f"This map shows only {plural(len(plan.twin_ids), 'twin')}. There are more.",
@@ -55,7 +72,7 @@ class _MapPage:
             )
         with frame.columns() as (wide, narrow):
             with wide, elements.card(classes="map-card"):
-                self._canvas = MapCanvas(plan, self._ready, self._choose)
+                self._canvas = MapCanvas(plan, models, self._ready, self._choose)
                 earliest_us = plan.span.earliest_us if plan.span else words.now_us()
                 self._slider = TimeSlider(visit, earliest_us, self.paint, playable=True)
             with narrow:
@@ -113,7 +130,7 @@ class _MapPage:
         quantity = next((each for each in plan.quantities if each.key == key), None)
         if quantity is None:
             self._scales[role] = None
-        elif known is None or known.quantity != quantity:
+        elif known is None or known.quantity.key != key:
             ids = plan.twin_ids if role == "colour" else list(plan.lines)
             self._scales[role] = await self._visit.ask(maps.scale, quantity, ids, plan.span)
 
@@ -138,13 +155,32 @@ class _MapPage:
         reading, colour, width = answer
         if colour:
             with elements.line():
-                _colour_legend(colour, self._plan)
-                self._extremes(reading.colour, colour.quantity)
+                Tag("h2", text=_title(colour.quantity, self._plan.quantities))
+                models = (self._models[self._plan.models[twin]] for twin in reading.colour)
+                if reading.colour and all(each.is_enum(colour.quantity.key) for each in models):
+                    self._codes(reading.colour, colour)
+                else:
+                    _colour_legend(colour)
+                    self._extremes(reading.colour, colour)
+            elements.warnings(colour.warnings)
         if width:
             _width_legend(width, self._plan)
-        _shape_legend(self._plan, reading, colour)
+            elements.warnings(width.warnings)
+        if not (colour or width):
+            advice = "Choose a number under “Colour”."
+            none = "These twins have no numbers by which to colour them."
+            elements.note(advice if self._plan.quantities else none)
+        _shape_legend(self._plan, self._models, reading, colour)
 
-    def _extremes(self, numbers: dict[str, float], quantity: Quantity) -> None:
+    def _codes(self, numbers: dict[str, float], scale: Scale) -> None:
+        """Adds the colour of each value of an enum."""
+        codes = {(numbers[t], name) for t, name in self._canvas.labels(scale, numbers).items()}
+        with elements.line(classes="legend-shapes note"):
+            for number, name in sorted(codes)[:_CODES_MAX]:
+                colour = map_canvas.colour_at(scale.part(number))
+                elements.text(name, "swatch").style(f"--swatch: {colour}")
+
+    def _extremes(self, numbers: dict[str, float], scale: Scale) -> None:
         if not numbers:
             elements.note("No twin had such a value at this time.")
             return
@@ -152,31 +188,32 @@ class _MapPage:
             twin_id = pick(numbers, key=numbers.__getitem__)
             with elements.fact(label):
                 elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
-                elements.text(f" {words.value(numbers[twin_id], quantity.unit)}")
+                elements.text(f" {map_canvas.label(scale, numbers[twin_id])}")
 
 
 def _filter(visit: Visit) -> None:
     with elements.form("/map", role="search"):
-        example = "part of a name, or owner=…"
+        example = "part of a name, or model=…"
         elements.field("Only these twins", "q", visit.parameter("q"), "search", placeholder=example)
 
 
 def _title(quantity: Quantity, among: Sequence[Quantity]) -> str:
     """Returns `Pressure, m`; with the section if another quantity has the same path."""
     name = quantity.label or quantity.path
-    if any(other.path == quantity.path and other != quantity for other in among):
+    if any(other.path == quantity.path and other.key != quantity.key for other in among):
         name += f" ({quantity.key.partition('/')[0]})"
     unit = units.symbol(quantity.unit)
     return name[:1].upper() + name[1:] + (f", {unit}" if unit else "")
 
 
-def _colour_legend(scale: Scale, plan: Map) -> None:
-    Tag("h2", text=_title(scale.quantity, plan.quantities))
+def _colour_legend(scale: Scale) -> None:
+    write = "{:.0f}".format if scale.is_whole else words.exact
+    middle = (scale.low + scale.high) / 2
     elements.line(classes="legend-colours").style(f"background: {map_canvas.GRADIENT}")
     with elements.line(classes="legend-ends note"):
-        elements.text(f"≤ {words.number(scale.low)}")
-        elements.text(words.number((scale.low + scale.high) / 2))
-        elements.text(f"≥ {words.number(scale.high)}")
+        elements.text(f"≤ {write(scale.low)}")
+        elements.text("" if scale.is_whole and middle % 1 else write(middle))
+        elements.text(f"≥ {write(scale.high)}")
 
 
 def _width_legend(scale: Scale, plan: Map) -> None:
@@ -189,16 +226,16 @@ def _width_legend(scale: Scale, plan: Map) -> None:
             elements.text(f"≥ {most}" + (", either way" if scale.low < 0 else ""))
 
 
-def _shape_legend(plan: Map, reading: Reading, colour: Scale | None) -> None:
+def _shape_legend(
+    plan: Map, models: Mapping[str, Vocabulary], reading: Reading, colour: Scale | None
+) -> None:
     entries = {
-        shape: ", ".join(map(words.model, map_canvas.rare_models(plan, ids)))
+        shape: ", ".join(models[each].kind for each in map_canvas.rare_models(plan, ids))
         for shape, ids in (("large", plan.dots), ("square", plan.lines))
     }
     blank = {plan.models[twin] for twin in plan.dots.keys() - reading.colour.keys()}
     if colour and blank.difference(map_canvas.rare_models(plan, plan.dots)):
-        entries["hollow"] = f"no {colour.quantity.path}"
-    if not plan.quantities:
-        elements.note("These twins have no numbers by which to colour them.")
+        entries["hollow"] = f"no {colour.quantity.label or colour.quantity.path}"
     with elements.line(classes="legend-shapes note"):
         for shape, meaning in entries.items():
             if meaning:
@@ -221,7 +258,7 @@ def _remarks(plan: Map) -> list[str]:
         remarks.append(f"Too far away to be in the picture: {outside[0]}{others}.")
     if plan.unplaced and not plan.cut:
         remarks.append(f"{plural(plan.unplaced, 'other')} cannot be placed.")
-    return remarks
+    return remarks if plan.retired else [*remarks, _RETIRED]
 
 
 class _TwinCard:
@@ -233,7 +270,7 @@ class _TwinCard:
         self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
         self._twin_id = ""
         self._charted: tuple[str, str, int] | None = None
-        self._points: list[tuple[int, float | None]] = []
+        self._drawing: Drawing | None = None
         with elements.card(classes="map-twin stack close"):
             self._region = Region("the twin", self._load, self._draw, "stack close")
             self._chart_box = elements.line()
@@ -246,40 +283,45 @@ class _TwinCard:
         self._twin_id = twin_id
         await self.refresh()
 
-    async def _load(self) -> tuple[TwinDetail, Value | None, str] | None:
+    async def _load(self) -> tuple[TwinDetail, Vocabulary, Value | None, str] | None:
         twin_id, at_us = self._twin_id, self._slider.at_us
         wanted = [scale.quantity.key for scale in self._scales.values() if scale]
         try:
             if not twin_id:
                 return None
             twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
+            model = await self._visit.ask(vocabulary.of_model, twin.model)
             if key and self._charted != (twin_id, key, twin.version):
-                chart = await self._visit.ask(samples.chart, twin_id, key, points=_CHART_POINTS)
-                self._points = [(each.from_us, each.mean) for each in chart.buckets]
+                plot = await self._visit.ask(plots.plot, twin_id, key, zone=viewer_zone.current())
+                self._drawing = drawings.of_plot(plot, model) if plot.chart.buckets[1:] else None
                 self._charted = twin_id, key, twin.version
-            return twin, value, self._slider.at
+            return twin, model, value, self._slider.at
         finally:
             current = self._charted is not None and self._charted[0] == twin_id
-            self._chart_box.set_visibility(current and len(self._points) > 1)
-            self._chart.show(self._points, marks_us=[] if at_us is None else [at_us])
+            self._chart_box.set_visibility(current and self._drawing is not None)
+            if self._drawing:
+                self._chart.draw(self._drawing, marks_us=[] if at_us is None else [at_us])
 
-    def _draw(self, answer: tuple[TwinDetail, Value | None, str] | None) -> None:
+    def _draw(self, answer: tuple[TwinDetail, Vocabulary, Value | None, str] | None) -> None:
         if answer is None:
             elements.empty("Choose a twin", "Click it, or use the arrow keys on the map.")
             return
-        twin, value, at = answer
+        twin, model, value, at = answer
         with elements.line(classes="card-head"):
             with elements.line():
                 Tag("h2", "name", twin.id)
                 elements.note(words.kind(twin.model_label or twin.model, twin.owner))
+                if twin.retired:
+                    elements.retired_mark()
             elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
         if value is None:
             elements.note("It had no numbers at this time." if at else "It has no numbers.")
             return
         with elements.line(classes="apart"):
-            elements.line(words.value(value.value, value.unit), "figure")
-            verifying.button(self._visit, claims.of_value(self._visit, twin.id, value))
-        elements.note(f"{value.label or value.path} at {words.moment(value.time_us)}")
+            name = model.enum_name(value.key, value.value)
+            elements.line(name or words.value(value.value, value.unit), "figure")
+            verifying.button(self._visit, claims.of_value(self._visit, twin.id, value, model))
+        elements.note(f"{model.name(value.key)} at {words.moment(value.time_us)}")
         elements.authors("reported by ", value.origin.authors, classes="note")
 
 

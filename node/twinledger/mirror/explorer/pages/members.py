@@ -159,10 +159,12 @@ async def show_proposals(visit: Visit) -> None:
     """Fills the list of proposals."""
     after = visit.parameter("after") or None
     page = await visit.ask(consortium.proposals, limit=_PAGE, after=after)
-    frame.heading("Proposals", "The members vote on who belongs to the ledger, and on its rules.")
+    frame.heading(
+        "Proposals", "The members vote on who belongs to the ledger, and on its settings."
+    )
     with elements.card():
         if not page.items:
-            advice = "An admin of any member can propose to admit a company or to change a rule."
+            advice = "An admin of any member can propose to admit a company or to change a setting."
             elements.empty("Nobody has proposed anything yet.", advice)
         for detail in page.items:
             proposal = detail.proposal
@@ -234,7 +236,7 @@ def _plan(detail: ProposalDetail) -> None:
         before, after = _terms(detail.plan.before), _terms(detail.plan.after)
         changed = [name for name in before | after if before.get(name) != after.get(name)]
         if not changed:
-            elements.line("The members, their rules and their limits stay as they are.")
+            elements.line("The members, their settings and their limits stay as they are.")
             return
         with elements.table(("", "Now", "Afterwards")) as cell:
             for name in changed:

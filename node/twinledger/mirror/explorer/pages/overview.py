@@ -1,10 +1,12 @@
 """The first page: how much there is, how fast it grows, who certifies it, what happened last."""
 
+from datetime import datetime, time, timedelta
 from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
 
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
-from twinledger.mirror.explorer import elements, frame, viewer_zone, words
+from twinledger.mirror.explorer import elements, frame, updates, viewer_zone, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -41,31 +43,32 @@ class _Summary(NamedTuple):
     readings_today: int | None
 
 
-def _summary(view: View, progress: Progress) -> _Summary:
+def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
     figures, models = overview.overview(view, progress), menus.models_in_use(view)
     kinds = sum(bool(each.model) for each in models)
-    (today,) = overview.rates(view, every_us=DAY_US, periods=1)
-    return _Summary(figures, consortium.current(view), kinds, today.samples)
+    midnight = datetime.combine(datetime.now(zone), time(), zone)
+    today = overview.samples_since(view, int(midnight.timestamp()) * SECOND_US)
+    return _Summary(figures, consortium.current(view), kinds, today)
 
 
-def _recent(view: View) -> list[sentences.Update]:
-    return sentences.with_units(view, history.recent(view, limit=_RECENT))
+def _recent(view: View) -> list[updates.Update]:
+    return updates.described(view, history.recent(view, limit=_RECENT))
 
 
 async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
-    summary = await visit.ask(_summary, visit.mirror.follower.progress)
+    summary = await visit.ask(_summary, visit.mirror.follower.progress, viewer_zone.current())
 
     async def latest() -> _Summary:
         return summary
 
     async def reloaded() -> _Summary:
         nonlocal summary
-        summary = await visit.ask(_summary, visit.mirror.follower.progress)
+        summary = await visit.ask(_summary, visit.mirror.follower.progress, viewer_zone.current())
         return summary
 
     companies = plural(len(summary.consortium.members), "company", "companies")
-    subtitle = f"{companies}, one history. Everything below is certified."
+    subtitle = f"{companies}, one history. The members have signed every record."
     with frame.heading(summary.overview.name, subtitle).actions:
         frame.search_box()
     figures = Region("the numbers", reloaded, lambda each: _figures(visit, each))
@@ -91,7 +94,8 @@ def _figures(visit: Visit, summary: _Summary) -> None:
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
             kinds = f" of {plural(summary.models, 'kind')}" if summary.models else ""
-            elements.figure(f"{counts.twins:,}", noun(counts.twins, "twin") + kinds)
+            retired = f", {counts.retired_twins:,} retired" if counts.retired_twins else ""
+            elements.figure(f"{counts.twins:,}", noun(counts.twins, "twin") + kinds + retired)
         _second_figure(counts, summary.readings_today)
         with elements.link("", "/blocks", "card"):
             label = f"{noun(newest.height, 'block')}, the newest "
@@ -132,14 +136,14 @@ def _members(visit: Visit, summary: _Summary) -> None:
             elements.link(title, "/proposals", "attention")
 
 
-def _last(visit: Visit, entries: list[sentences.Update]) -> None:
+def _last(visit: Visit, entries: list[updates.Update]) -> None:
     if not entries:
         elements.empty(
             "Nothing has happened yet that you may read.",
             "Updates of twins appear here as soon as they are certified.",
         )
     for each in entries:
-        sentences.update(visit, each, named=True)
+        sentences.update(visit, each)
 
 
 class _Activity(NamedTuple):
@@ -148,9 +152,13 @@ class _Activity(NamedTuple):
     rates: tuple[overview.Rate, ...]
 
 
-def _activity(view: View, scale: _Scale) -> _Activity:
+def _activity(view: View, scale: _Scale, zone: ZoneInfo) -> _Activity:
     until_us = overview.last_active_us(view)
-    rates = overview.rates(view, every_us=scale.every_us, periods=scale.periods, until_us=until_us)
+    offset = datetime.fromtimestamp(until_us // SECOND_US, zone).utcoffset() or timedelta()
+    offset_us = offset // timedelta(microseconds=1)
+    rates = overview.rates(
+        view, every_us=scale.every_us, periods=scale.periods, until_us=until_us, offset_us=offset_us
+    )
     return _Activity(scale, until_us, rates)
 
 
@@ -173,7 +181,7 @@ class _Rates:
         await self.reload()
 
     async def _load(self) -> _Activity:
-        return await self._visit.ask(_activity, _SCALES[self._scale])
+        return await self._visit.ask(_activity, _SCALES[self._scale], viewer_zone.current())
 
     def _draw(self, answer: _Activity) -> None:
         scale, until_us, rates = answer

@@ -6,14 +6,22 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt, shortened
-from twinledger.mirror.explorer import elements, frame, listings, viewer_zone, words
+from twinledger.mirror.explorer import (
+    drawings,
+    elements,
+    frame,
+    listings,
+    viewer_zone,
+    vocabulary,
+    words,
+)
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import firings, sentences, twin_charts
+from twinledger.mirror.explorer.pages import firings, sentences
 from twinledger.mirror.explorer.pages.chain import transaction_id_of
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import rules, samples
-from twinledger.mirror.reading.answers import Chart, is_series
+from twinledger.mirror.reading import details, plots, rules
+from twinledger.mirror.reading.plots import Plot
 from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
@@ -30,25 +38,43 @@ when telemetry.temperature < 40
 then
   create "WorkOrder" related by concerns"""
 
-_Rows = tuple[list[tuple[RuleSummary, ExplainedFiring | None]], str | None]
+
+class _Subjects(NamedTuple):
+    """The names of the models that some rules apply to, and the retired ones of their twins."""
+
+    kinds: dict[str, str]
+    retired: frozenset[str]
+
+
+_Rows = tuple[list[tuple[RuleSummary, ExplainedFiring | None]], _Subjects, str | None]
+
+
+def _subjects(view: View, versions: list[RuleVersion]) -> _Subjects:
+    kinds = vocabulary.kinds(view, (each.model for each in versions if each.model is not None))
+    return _Subjects(kinds, details.retired_among(view, [x.twin_id for x in versions if x.twin_id]))
 
 
 def _rows(view: View, after: str | None) -> _Rows:
     page = rules.page(view, limit=_PAGE, after=after)
-    return [(each, firings.last(view, each.name)) for each in page.items], page.next
+    subjects = _subjects(view, [_in_force(each) for each in page.items])
+    return [(each, firings.last(view, each.name)) for each in page.items], subjects, page.next
 
 
 async def show_rules(visit: Visit) -> None:
     """Fills the list of rules."""
     after = visit.parameter("after") or None
-    frame.heading("Rules", "Every node runs them, on the twins of the members that accepted them.")
+    frame.heading(
+        "Rules",
+        "Checks and automations that every node runs, on the twins of the members that accepted"
+        " them. Access rules are on each twin's page.",
+    )
     region = Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
     await region.reload()
     visit.follow(region.keep_up)
 
 
 def _table(visit: Visit, listed: _Rows) -> None:
-    rows, cursor = listed
+    rows, subjects, cursor = listed
     if not rows:
         _invitation()
         return
@@ -61,7 +87,7 @@ def _table(visit: Visit, listed: _Rows) -> None:
             with cell():
                 elements.text(version.kind, "listing")
             with cell():
-                _scope(version)
+                _scope(version, subjects)
             with cell():
                 members = sorted({name for each in rule.versions for name in each.accepted_by})
                 elements.text(", ".join(members) or _standing(version), "" if members else "quiet")
@@ -96,12 +122,11 @@ def _standing(version: RuleVersion) -> str:
     return phrases.listing(version.accepted_by) if version.accepted_by else "nobody"
 
 
-def _scope(version: RuleVersion) -> None:
+def _scope(version: RuleVersion, subjects: _Subjects) -> None:
     if version.model is not None:
-        twins = elements.address("/twins", {"model": version.model})
-        elements.link(f"every {words.model(version.model)}", twins, title=version.model)
+        elements.model_link(f"every {subjects.kinds[version.model]}", version.model)
     elif version.twin_id:
-        elements.twin_link(version.twin_id)
+        elements.twin_link(version.twin_id, retired=version.twin_id in subjects.retired)
     else:
         elements.text("a twin that you may not see", "quiet")
 
@@ -146,17 +171,17 @@ async def show_rule(visit: Visit) -> None:
                 lambda each: _firings(visit, version, each),
             )
         with narrow:
-            _about(version)
+            _about(version, await visit.ask(_subjects, [version]))
             _versions(visit, rule, version)
     await region.reload()
     if after is None:
         visit.follow(region.keep_up)
 
 
-def _about(version: RuleVersion) -> None:
+def _about(version: RuleVersion, subjects: _Subjects) -> None:
     with elements.card("This version"):
         with elements.fact("applies to"):
-            _scope(version)
+            _scope(version, subjects)
         elements.facts(
             {
                 "offered to": offer_text(version.offered_to),
@@ -190,7 +215,7 @@ class _Activity(NamedTuple):
 
     explained: list[firings.Listed]
     cursor: str | None
-    chart: Chart | None
+    plot: Plot | None
 
 
 def _activity(
@@ -199,10 +224,10 @@ def _activity(
     page = rules.firings(
         view, rule=name, twin_id=twin_id, transaction_id=cause_id, limit=_FIRINGS_PAGE, after=after
     )
-    return _Activity(firings.with_units(view, page.items), page.next, _chart(view, page.items))
+    return _Activity(firings.described(view, page.items), page.next, _plot(view, page.items))
 
 
-def _chart(view: View, listed: tuple[ExplainedFiring, ...]) -> Chart | None:
+def _plot(view: View, listed: tuple[ExplainedFiring, ...]) -> Plot | None:
     """Returns a changed number of the newest firing, around the listed firings for that twin."""
     inputs = listed[0].inputs if listed else ()
     keys = [
@@ -212,11 +237,11 @@ def _chart(view: View, listed: tuple[ExplainedFiring, ...]) -> Chart | None:
         return None
     times_us = _times_us(listed, listed[0].twin_id)
     from_us, to_us = min(times_us) - DAY_US, max(times_us) + DAY_US
-    chart = samples.chart(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
-    if chart.buckets:  # again, as finely as the values that are there allow
-        from_us, to_us = chart.buckets[0].from_us, chart.buckets[-1].to_us
-        chart = samples.chart(view, chart.twin_id, chart.key, from_us=from_us, to_us=to_us)
-    return chart if len(chart.buckets) > 1 else None
+    plot = plots.plot(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
+    if (buckets := plot.chart.buckets) and not plot.points:  # again, as finely as they allow
+        from_us, to_us = max(from_us, buckets[0].from_us), min(to_us, buckets[-1].to_us)
+        plot = plots.plot(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
+    return plot if len(plot.points or plot.chart.buckets) > 1 else None
 
 
 def _times_us(listed: tuple[ExplainedFiring, ...], twin_id: str) -> list[int]:
@@ -224,15 +249,14 @@ def _times_us(listed: tuple[ExplainedFiring, ...], twin_id: str) -> list[int]:
 
 
 def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
-    if chart := activity.chart:
-        title = f"{words.key(chart.key)} of {chart.twin_id}"
+    if plot := activity.plot:
+        chart, model = plot.chart, activity.explained[0].models[plot.chart.twin_id]
+        title = f"{model.name(chart.key)} of {chart.twin_id}"
         listed = tuple(each.firing for each in activity.explained)
         with elements.card(f"The {title}", "a line marks each firing listed below"):
-            TimeChart(f"{title} over time").show(
-                twin_charts.points(chart),
-                marks_us=_times_us(listed, chart.twin_id),
-                stepped=not is_series(chart.key),
-            )
+            drawing, marks_us = drawings.of_plot(plot, model), _times_us(listed, chart.twin_id)
+            TimeChart(f"{title} over time").draw(drawing, marks_us=marks_us)
+            elements.note(drawings.caption(plot, model))
     twin_id, cause = visit.parameter("twin"), visit.parameter("cause")
     heading = f"Firings{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
     with elements.card(heading, f"times in {viewer_zone.name()}"):

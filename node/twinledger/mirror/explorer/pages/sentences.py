@@ -1,135 +1,160 @@
 """Updates as lists of sentences, and the links between the pages of a list."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.wire import from_message
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.pages import twin_contents
+from twinledger.mirror.explorer.updates import Readings, Update
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import contents
-from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.answers import HistoryEntry, ValueChange
+from twinledger.mirror.reading.arrivals import LATE_US
 from twinledger.mirror.reading.contents import ContentDetail
-from twinledger.mirror.reading.sql.fetching import Models
-from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import TELEMETRY
 
 _EFFECTS_MAX: Final = 4
 _SENTENCE_MAX: Final = 240
-
-
-class Update(NamedTuple):
-    """An update, the units of its values by key, and the private value that it put, if opened."""
-
-    entry: HistoryEntry
-    units: Mapping[str, str]
-    private: ContentDetail | None = None
-
-
-def with_units(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
-    """Returns updates with the units that their twins' models have now."""
-    models, updates = Models(view), []
-    for entry in entries:
-        twin = view.twin(entry.update.twin_id)
-        series = [f"{TELEMETRY}/{each.series}" for each in entry.update.operation.record.batches]
-        keys = (*series, *(each.key for each in entry.changes))
-        updates.append(Update(entry, {key: models.unit(twin.model, key) for key in keys}))
-    return updates
+_PROMPT_US: Final = 5 * MINUTE_US
+"""A row gives the time of its recording too, if that differs by more from the one it states."""
+_LINKING: Final = {"relate": "linked", "unrelate": "unlinked"}
 
 
 async def with_private_values(visit: Visit, updates: Sequence[Update]) -> list[Update]:
-    """Returns one twin's updates with the private values that they put."""
+    """Returns one twin's history with the private values that its updates put."""
     puts = [each.entry.update for each in updates if each.entry.update.kind == "put_content"]
     if not puts:
         return list(updates)
     records = await visit.ask(lambda view: [contents.put_by(view, each) for each in puts])
     wanted = [each for each in records if each and not is_file(each.path)]
     opened = await contents.open_all(visit.mirror, visit.identity, wanted)
-    by_version = {each.record.number: each for each in opened}
-    return [each._replace(private=by_version.get(each.entry.update.version)) for each in updates]
+    by_version = {(str(each.record.twin_id), each.record.number): each for each in opened}
+    keys = [(each.entry.update.twin_id, each.entry.update.version) for each in updates]
+    return [x._replace(private=by_version.get(key)) for x, key in zip(updates, keys, strict=True)]
 
 
-def dated_out_of_order(updates: Sequence[TwinUpdate]) -> set[int]:
-    """Returns the versions that state an earlier time than one of the updates before them does.
+def update(visit: Visit, listed: Update, *, page_of: str | None = None) -> None:
+    """Adds an update with its Verify: in a list about many twins, or in the history of one."""
+    entry, change = listed.entry, listed.entry.update
+    authors = words.authors(change.origin.authors)
+    with elements.line(classes="entry update"):
+        when(listed.time_us)
+        with elements.line(classes="grows"):
+            subject, credited = summary(listed, page_of)
+            if page_of is not None:
+                _ranges(listed)
+            _source(listed, credited=credited)
+        if not authors:  # the visitor may read neither the update nor its proof
+            return
+        if listed.private:
+            verifying.button(visit, claims.of_content(visit, listed.private))
+            return
+        credit = f" {'reported ' if listed.readings else ''}by {authors}" if credited else ""
+        keys = [each.key for each in listed.readings] + [each.key for each in entry.changes]
+        units = [listed.words.unit(key) for key in keys]
+        verifying.button(visit, claims.of_update(visit, entry, f"{subject}{credit}.", units))
 
-    They arrived late or were backdated. `updates` are those of one twin, the newest first.
-    """
-    versions, latest_us = set[int](), None
-    for each in reversed(updates):
-        if (time_us := each.origin.observed_at_us) is None:
-            continue
-        if latest_us is not None and time_us < latest_us:
-            versions.add(each.version)
+
+def summary(listed: Update, page_of: str | None = None) -> tuple[str, bool]:
+    """Adds what an update did. Returns that as a text, and whether it leaves out the authors."""
+    if listed.entry.update.kind in _LINKING:
+        return _link(listed, page_of), True
+    return _sentence(listed, named=page_of is None)
+
+
+def _link(listed: Update, page_of: str | None) -> str:
+    """Adds `linked: cell-7 → built into → pack-1`, and returns that as a text."""
+    change = listed.entry.update
+    kind = change.kind or ""
+    link = getattr(change.operation, kind)
+    name = listed.words.relationship(link.name)
+
+    def end(twin_id: str) -> None:
+        if twin_id == page_of:
+            elements.text("this twin")
         else:
-            latest_us = time_us
-    return versions
+            elements.twin_link(twin_id, retired=twin_id in listed.retired)
+
+    elements.text(f"{_LINKING[kind]}: ", "value")
+    end(change.twin_id)
+    elements.term(f" → {name} → ", link.name)
+    end(link.target_id)
+    return f"{change.twin_id} → {name} → {link.target_id}, {_LINKING[kind]}"
 
 
-def update(visit: Visit, listed: Update, *, named: bool, is_late: bool = False) -> None:
-    """Adds an update with its Verify. `named` is for a list about many twins, on one line."""
-    entry, units, private = listed
-    change, authors = entry.update, words.authors(entry.update.origin.authors)
-    times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
-    time_us = max(times_us, default=change.origin.effective_time_us)
-    effects = [_private_effect(private)] if private else list(_effects(entry, units))
-    by = " reported by " if times_us else " by "
-    credit = f"{by}{authors}"
+def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
+    change, private = listed.entry.update, listed.private
+    effects = [_private_effect(private, listed.words)] if private else list(_effects(listed))
     if is_file(path := change.operation.put_content.path):
         effects = [("attached ", path.partition("/")[2])]
     elif path and not private:
-        effects = [(f"{words.key(path)} set to a private value", "")]
+        effects = [(f"{listed.words.name(path)} set to a private value", "")]
+    credited = bool(effects)
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
-        sentence = shortened(entry.sentence, _SENTENCE_MAX)
-        effects, credit = [(f"{authors or 'Somebody'} {sentence}", "")], ""
+        sentence = shortened(listed.entry.sentence, _SENTENCE_MAX)
+        effects = [(f"{words.authors(change.origin.authors) or 'Somebody'} {sentence}", "")]
     if len(effects) > _EFFECTS_MAX:
         effects[_EFFECTS_MAX:] = [(f"and {len(effects) - _EFFECTS_MAX:,} more", "")]
-    with elements.line(classes="entry"):
-        when(time_us)
-        with elements.line(classes="grows"):
-            if named:
-                elements.twin_link(change.twin_id)
-                elements.text("" if credit else ":")
-            for position, (before, value) in enumerate(effects):
-                elements.text(f"{', ' if position else ' '}{before}")
-                elements.text(value, "value")
-            if named and credit:
-                elements.authors(by, change.origin.authors, classes="quiet")
-            elif not named:
-                _source(entry, credited=bool(credit), is_late=is_late)
-        if authors:  # else the visitor may read neither the update nor its proof
-            subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}{credit}."
-            claim = claims.of_update(visit, entry, subject, units.values())
-            verifying.button(visit, claims.of_content(visit, private) if private else claim)
+    if named:
+        elements.twin_link(change.twin_id, retired=change.twin_id in listed.retired)
+        elements.text(" " if credited else ": ")
+    for position, (before, value) in enumerate(effects):
+        elements.text(f"{', ' if position else ''}{before}")
+        elements.text(value, "value")
+    return f"{change.twin_id}: {', '.join(map(''.join, effects))}", credited
 
 
-def _source(entry: HistoryEntry, *, credited: bool, is_late: bool) -> None:
-    """Adds the line below an update: its authors, its block, and why a rule made it."""
-    origin = entry.update.origin
+def _ranges(listed: Update) -> None:
+    """Adds the period and the extremes of each series of which a row shows only the last value."""
+    for each in listed.readings[:_EFFECTS_MAX]:
+        parts = []
+        if each.earliest_us != listed.time_us:
+            ends = words.moment(each.earliest_us), words.moment(each.latest_us, each.earliest_us)
+            parts.append(" to ".join(dict.fromkeys(ends)))
+        if each.extremes and len(set(each.extremes)) > 1 and not listed.words.is_enum(each.key):
+            lowest, highest = (listed.words.value(each.key, x) for x in each.extremes)
+            parts.append(f"lowest {lowest}, highest {highest}")
+        name = f"{listed.words.name(each.key)}: " if len(listed.readings) > 1 else ""
+        if parts:
+            elements.note(name + "; ".join(parts))
+
+
+def _source(listed: Update, *, credited: bool) -> None:
+    """Adds the line below an update: its authors, its recording, and why a rule made it."""
+    origin = listed.entry.update.origin
+    recorded = f"recorded {words.moment(origin.block_time_us, listed.time_us)}"
+    delay_us = origin.block_time_us - listed.time_us
+    if delay_us > LATE_US:
+        recorded += f" ({words.duration(delay_us)} later)"
     with elements.note():
         if credited:
-            elements.authors("", origin.authors, ", ")
+            elements.authors("by ", origin.authors, ", ")
+        if listed.follows or abs(delay_us) > _PROMPT_US:
+            elements.text(f"{recorded}, ")
         elements.block_link(origin.height).classes("subtle")
-        if _by_rule(entry):
+        if _by_rule(listed.entry):
             elements.text(", ")
             cause = origin.transaction_id.hex()
             elements.link("why?", elements.rule_address(origin.authors[0], cause=cause))
-    if is_late:
-        elements.badge("recorded after an update with a later date", "attention")
+    if listed.follows:
+        elements.badge(f"recorded after {listed.follows}", "attention")
 
 
-def _private_effect(detail: ContentDetail) -> tuple[str, str]:
-    name = words.key(detail.record.path)
+def _private_effect(detail: ContentDetail, model: Vocabulary) -> tuple[str, str]:
+    name = model.name(detail.record.path)
     if detail.refusal == Code.NOT_A_READER:
         return f"{name} set to a private value", ""
     if detail.refusal:
         return f"{name} set to a private value ({twin_contents.refusal_text(detail)})", ""
     misfit = " (does not fit the model)" if detail.mismatch else ""
-    return f"private {name}{misfit} ", words.value(detail.value, detail.unit)
+    return f"private {name}{misfit} ", model.value(detail.record.path, detail.value)
 
 
 def when(time_us: int) -> None:
@@ -159,44 +184,41 @@ def event_text(update: TwinUpdate) -> str:
     return raised.name if value is None else f"{raised.name} ({words.value(value)})"
 
 
-def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+def _effects(listed: Update) -> Iterator[tuple[str, str]]:
     """Yields what a usual update did, each as plain words and the words to stress after them."""
+    entry, model = listed.entry, listed.words
     operation = entry.update.operation
     match entry.update.kind:
-        case "record" if operation.record.batches:
-            for batch in operation.record.batches:
-                last = (
-                    *batch.doubles[-1:],
-                    *batch.ints[-1:],
-                    *map(from_message, batch.values[-1:]),
-                )
-                count = len(batch.times_us)
-                lead = (
-                    f"{count:,} readings of {batch.series}, the last" if count > 1 else batch.series
-                )
-                yield f"{lead} ", words.value(last[0], units.get(f"{TELEMETRY}/{batch.series}", ""))
-        case "update_twin" if entry.changes:
-            for each in entry.changes:
-                name, unit = words.key(each.key), units.get(each.key, "")
-                write = (
-                    words.exact if words.value(each.old) == words.value(each.new) else words.value
-                )
-                old = f" {write(each.old)} to" if each.had_value else ""
-                if each.removed:
-                    yield f"{name} ", "removed"
-                else:
-                    yield f"{name}{old} ", write(each.new, unit)
+        case "record":
+            yield from (_recorded(each, model) for each in listed.readings)
+        case "update_twin":
+            yield from (_changed(each, model) for each in entry.changes)
         case "raise_event" if operation.raise_event.name:
             yield "event ", event_text(entry.update)
-        case "send_command" if operation.send_command.name and _by_rule(entry):
-            yield "command ", operation.send_command.name
+        case "send_command" if (command := operation.send_command).name:
+            value = from_message(command.value) if command.HasField("value") else None
+            argument = "" if value is None else f" ({words.value(value)})"
+            yield "command ", model.name(command.name) + argument
+            yield f"due by {words.moment(command.deadline_us)}", ""
         case "create_twin":
-            model = operation.create_twin.model
-            yield ("created as ", words.model(model)) if model else ("created", "")
-        case "relate" | "unrelate":
-            link = getattr(operation, entry.update.kind)
-            since = "now" if entry.update.kind == "relate" else "no longer"
-            yield f"{since} {words.relationship(link.name)} ", link.target_id
+            yield ("created as ", model.kind) if operation.create_twin.model else ("created", "")
+
+
+def _recorded(readings: Readings, model: Vocabulary) -> tuple[str, str]:
+    name = model.name(readings.key)
+    lead = f"{readings.total:,} readings of {name}, the last" if readings.total > 1 else name
+    return f"{lead} ", model.value(readings.key, readings.last)
+
+
+def _changed(change: ValueChange, model: Vocabulary) -> tuple[str, str]:
+    key, name = change.key, model.name(change.key)
+    if change.removed:
+        return f"{name} ", "removed"
+    if not change.had_value:
+        return f"{name} ", model.value(key, change.new)
+    looks_equal = model.value(key, change.old) == model.value(key, change.new)
+    write = model.exact if looks_equal else model.value
+    return f"{name}: {write(key, change.old)} → ", write(key, change.new)
 
 
 def _by_rule(entry: HistoryEntry) -> bool:

@@ -2,13 +2,22 @@
 
 import asyncio
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from nicegui import background_tasks
 
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.explorer import claims, elements, frame, verifying, viewer_zone, words
+from twinledger.mirror.explorer import (
+    claims,
+    elements,
+    frame,
+    updates,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
     firings,
@@ -20,19 +29,20 @@ from twinledger.mirror.explorer.pages import (
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import history, menus, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 
 _CHARTS_MAX: Final = 3
-_HISTORY_PAGE: Final = 5
+_HISTORY_PAGE: Final = 7
 _SETTLED_S: Final = 0.6
 """The slider rests this long before the node is asked for a proof."""
 
 
-def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None]:
-    return twins.get(view, twin_id), menus.span(view, twin_id)
+def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
+    return twins.get(view, twin_id), menus.span(view, twin_id), vocabulary.of_twin(view, twin_id)
 
 
 def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
@@ -45,11 +55,21 @@ def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
         return None
 
 
-def _history(
-    view: View, twin_id: str, until_us: int | None, after: str | None
-) -> tuple[list[sentences.Update], str | None]:
-    page = history.of_twin(view, twin_id, until_us=until_us, limit=_HISTORY_PAGE, after=after)
-    return sentences.with_units(view, page.items), page.next
+class _History(NamedTuple):
+    rows: list[updates.Update]
+    older: str | None
+    has_all_links: bool
+
+
+def _history(view: View, twin_id: str, until_us: int | None, after: str | None) -> _History:
+    listed = history.timeline(view, twin_id, until_us=until_us, limit=_HISTORY_PAGE, after=after)
+    rows = updates.described(view, listed.page.items)
+    return _History(rows, listed.page.next, listed.has_all_links)
+
+
+def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
+    """Returns a twin's version, and the relationships to it, which change without that."""
+    return (twin.version, twin.incoming) if twin else (None, ())
 
 
 def _is_document(twin: TwinDetail) -> bool:
@@ -57,34 +77,38 @@ def _is_document(twin: TwinDetail) -> bool:
     return bool(twin.contents) and all(is_file(each.path) for each in twin.contents)
 
 
-def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
+def _charted(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
     """Returns the values with a chart: the chosen one and the first series, or else the newest."""
     numbers = [each for each in twin.values.values() if words.is_number(each.value)]
     series = [each for each in numbers if is_series(each.key) and each.key != chosen]
     charted = [each for each in numbers if each.key == chosen] + series
     # A document's files say more than a chart.
     changed = [] if _is_document(twin) else [each for each in numbers if each.version != 1]
+    changed = [each for each in changed if not model.is_enum(each.key)]
     return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
 
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    newest, span = await visit.ask(_opening, visit.request.path_params["twin"])
-    _heading(visit, newest)
-    page = _TwinPage(visit, newest, span)
+    newest, span, model = await visit.ask(_opening, visit.request.path_params["twin"])
+    _heading(visit, newest, model)
+    page = _TwinPage(visit, newest, span, model)
     await page.move()
     await page.predictions.reload()
     visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
     visit.follow(page.keep_up)
 
 
-def _heading(visit: Visit, twin: TwinDetail) -> None:
+def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
     heading = frame.heading(twin.id, above=frame.section("Twins"))
     with heading.badges:
-        elements.badge(words.kind(twin.model, twin.owner)).set(title=twin.model)
-        elements.badge("certified", "proven")  # no count: a proof may have further signatures
         if twin.retired:
-            elements.badge("retired", "attention")
+            elements.retired_mark()
+        if twin.model:
+            elements.model_link(model.kind, twin.model, "badge")
+        elements.badge(f"Owner: {twin.owner}")
+        meaning = "The members certified who wrote what. That is no approval of the thing itself."
+        elements.badge("history signed by the members", "proven").set(title=meaning)
     with heading.actions:
         elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
         verifying.button(visit, claims.of_twin(visit, twin.id), "Verify the whole twin")
@@ -93,12 +117,15 @@ def _heading(visit: Visit, twin: TwinDetail) -> None:
 class _TwinPage:
     """The cards below the heading, and what they all follow: the twin at the slider's time."""
 
-    def __init__(self, visit: Visit, newest: TwinDetail, span: Span | None) -> None:
+    def __init__(
+        self, visit: Visit, newest: TwinDetail, span: Span | None, model: Vocabulary
+    ) -> None:
+        self._words = model
         self._visit, self._id = visit, newest.id
         self._twin: TwinDetail | None = newest
         self._older: str | None = None
         self._proving: asyncio.Task[None] | None = None
-        charted = _charted(newest, visit.parameter("chart"))
+        charted = _charted(newest, model, visit.parameter("chart"))
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:
@@ -145,27 +172,30 @@ class _TwinPage:
         """Shows new updates, unless the visitor is looking at the past."""
         if self._slider.at_us is not None:
             return
-        before = self._twin and self._twin.version
+        before = _marks_of_change(self._twin)
         await self._values.keep_up()
         await self._files.keep_up()
-        if self._twin and self._twin.version != before:
+        if self._twin and self._twin.version != before[0]:
             for chart in self._charts:
                 await chart.show(self._twin, None)
+            await self._rules.keep_up()
+        if self._twin and _marks_of_change(self._twin) != before:
             if self._older is None:
                 await self._history.keep_up()
-            await self._rules.keep_up()
             await self._around.keep_up()
 
     async def _prove(self, value: Value, rest_s: float) -> None:
         await asyncio.sleep(rest_s)
         if not self._proof.is_deleted:
-            claim = claims.of_value(self._visit, self._id, value)
+            claim = claims.of_value(self._visit, self._id, value, self._words)
             await verifying.explain(self._visit, claim, self._proof, brief=True)
 
     async def _load_twin(self) -> tuple[TwinDetail | None, list[ContentDetail]]:
         twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
         if twin is None:
             return None, []
+        if twin.model != self._words.model:
+            self._words = await self._visit.ask(vocabulary.of_model, twin.model)
         opened = await twin_contents.open_listed(self._visit, twin, files=False)
         return twin_cards.without_height(twin), opened
 
@@ -176,26 +206,28 @@ class _TwinPage:
                 advice = "Move the slider to the right."
                 elements.empty(f"{self._id} did not exist yet at this time.", advice)
             return
-        twin_cards.values(self._visit, twin, opened, [chart.key for chart in self._charts])
-        twin_cards.commands(self._visit, twin)
+        twin_cards.values(
+            self._visit, twin, self._words, opened, [chart.key for chart in self._charts]
+        )
+        twin_cards.commands(self._visit, twin, self._words)
 
     async def _load_files(self) -> list[ContentDetail]:
         if self._twin is None:
             return []
         return await twin_contents.open_listed(self._visit, self._twin, files=True)
 
-    async def _load_history(self) -> tuple[list[sentences.Update], str | None]:
-        updates, older = await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
-        return await sentences.with_private_values(self._visit, updates), older
+    async def _load_history(self) -> _History:
+        page = await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
+        return page._replace(rows=await sentences.with_private_values(self._visit, page.rows))
 
-    def _draw_history(self, page: tuple[list[sentences.Update], str | None]) -> None:
-        updates, older = page
-        if not updates:
+    def _draw_history(self, page: _History) -> None:
+        rows, older, has_all_links = page
+        if not rows:
             elements.empty("No updates up to this time that you may read.")
-        late = sentences.dated_out_of_order([each.entry.update for each in updates])
-        for each in updates:
-            is_late = each.entry.update.version in late
-            sentences.update(self._visit, each, named=False, is_late=is_late)
+        if not has_all_links:
+            elements.warnings(["There are too many relationships to list all that pointed to it."])
+        for each in rows:
+            sentences.update(self._visit, each, page_of=self._id)
         if older or self._older:
             with elements.line(classes="entry beside"):
                 if self._older:
@@ -222,5 +254,5 @@ class _TwinPage:
         if around is not None:
             twin_cards.connections(self._visit, around, self._slider.at)
             twin_cards.dependents(around, self._slider.at)
-            twin_cards.readers(around.twin)
-            twin_cards.about(around.twin)
+            twin_cards.readers(around.twin, self._words)
+            twin_cards.about(around)

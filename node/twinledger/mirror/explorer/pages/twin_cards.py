@@ -1,20 +1,24 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
 import json
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer import claims, elements, verifying, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import twin_contents
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.graphs import questions
 from twinledger.mirror.graphs.answers import Graph, Scope
+from twinledger.mirror.reading import details
 from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
@@ -27,6 +31,7 @@ from twinledger.twins.records import Origin
 _VALUES_MAX: Final = 100
 _JSON_MAX: Final = 2_000
 _LINKS_MAX: Final = 10
+_GROUPS_MAX: Final = 6
 _NAMED_MAX: Final = 4
 _RULES_MAX: Final = 10
 _TRACED_MAX: Final = 1_000
@@ -38,7 +43,11 @@ def without_height(twin: TwinDetail) -> TwinDetail:
 
 
 def values(
-    visit: Visit, twin: TwinDetail, opened: Sequence[ContentDetail], charted: Collection[str]
+    visit: Visit,
+    twin: TwinDetail,
+    model: Vocabulary,
+    opened: Sequence[ContentDetail],
+    charted: Collection[str],
 ) -> None:
     """Adds the values, each with its author, both clocks and Verify. `opened` are private ones."""
     wanted = visit.parameter("values")
@@ -46,7 +55,10 @@ def values(
     every: dict[str, Value | ContentDetail] = {**twin.values}
     every |= {each.record.path: each for each in opened}
     keys = sorted(every, key=lambda key: (not is_series(key), key))
-    matching = [every[key] for key in keys if wanted.lower() in key.lower()]
+    matching = [
+        every[key] for key in keys if wanted.casefold() in f"{key} {model.name(key)}".casefold()
+    ]
+    desired = {each.path: each for each in twin.properties if each.key.startswith("desired/")}
     total = len(twin.values) + len(twin.contents)
     with elements.card("Values", "you may read only some" if twin.partial else ""):
         if wanted or total - file_count > _VALUES_MAX or file_count > twin_contents.LISTED_MAX:
@@ -56,39 +68,52 @@ def values(
             with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
                 for each in matching[:_VALUES_MAX]:
                     if isinstance(each, Value):
-                        _public_row(visit, cell, twin.id, each, charted)
+                        _public_row(visit, cell, twin.id, model, each, charted, desired)
                     else:
-                        _private_row(visit, cell, each)
+                        _private_row(visit, cell, model, each)
         else:
             elements.empty("It has no values that you may read.")
 
 
 def _public_row(
-    visit: Visit, cell: Callable[[], Tag], twin_id: str, value: Value, charted: Collection[str]
+    visit: Visit,
+    cell: Callable[[], Tag],
+    twin_id: str,
+    model: Vocabulary,
+    value: Value,
+    charted: Collection[str],
+    desired: Mapping[str, Value],
+) -> None:
+    key = value.key
+    with cell():
+        if words.is_number(value.value) and key not in charted and not model.is_enum(key):
+            elements.link(model.name(key), visit.address(chart=key), title="Show its chart")
+        else:
+            elements.text(model.name(key))
+        _technical_name(model, key)
+    with cell(), elements.line():
+        _value(model, key, value.value, value.unit)
+        wanted = desired.get(value.path) if key.startswith("reported/") else None
+        if wanted and wanted.value != value.value:
+            elements.badge(f"not the desired {model.exact(wanted.key, wanted.value)}", "attention")
+    with cell():
+        _clocks(value.origin, value.time_us if is_series(key) else None)
+    with cell():
+        verifying.button(visit, claims.of_value(visit, twin_id, value, model))
+
+
+def _private_row(
+    visit: Visit, cell: Callable[[], Tag], model: Vocabulary, detail: ContentDetail
 ) -> None:
     with cell():
-        if words.is_number(value.value) and value.key not in charted:
-            chart = elements.link(words.key(value.key), visit.address(chart=value.key))
-            chart.set(title="Show its chart")
-        else:
-            elements.text(words.key(value.key))
-    with cell():
-        _value(value.value, value.unit)
-    with cell():
-        _clocks(value.origin, value.time_us if is_series(value.key) else None)
-    with cell():
-        verifying.button(visit, claims.of_value(visit, twin_id, value))
-
-
-def _private_row(visit: Visit, cell: Callable[[], Tag], detail: ContentDetail) -> None:
-    with cell():
-        elements.text(words.key(detail.record.path))
+        elements.text(model.name(detail.record.path))
         twin_contents.lock()
+        _technical_name(model, detail.record.path)
     with cell(), elements.line():
         if detail.refusal:
             twin_contents.refusal(detail)
         else:
-            _value(detail.value, detail.unit)
+            _value(model, detail.record.path, detail.value, model.unit(detail.record.path))
         if detail.mismatch:
             elements.line(f"It does not fit the model: {detail.mismatch}", "note attention")
     with cell(), elements.line():
@@ -98,11 +123,18 @@ def _private_row(visit: Visit, cell: Callable[[], Tag], detail: ContentDetail) -
         verifying.button(visit, claims.of_content(visit, detail))
 
 
-def _value(content: CanonicalValue, unit: str) -> None:
+def _technical_name(model: Vocabulary, key: str) -> None:
+    """Adds the name that searches, rules and programs use, below a display name."""
+    if model.name(key) != words.key(key):
+        elements.note(words.key(key))
+
+
+def _value(model: Vocabulary, key: str, content: CanonicalValue, unit: str) -> None:
     """Adds a value, and a click away the JSON of one that a line cannot hold."""
     with elements.line():
-        classes = "value unbroken" if words.is_number(content) else "value"
-        elements.text(words.exact(content, unit), classes)
+        is_number = words.is_number(content) and not model.is_enum(key)
+        written = words.exact(content, unit) if is_number else model.exact(key, content)
+        elements.text(written, "value unbroken" if is_number else "value")
         if isinstance(content, list | dict | bytes) or (
             isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
         ):
@@ -114,15 +146,16 @@ def _value(content: CanonicalValue, unit: str) -> None:
 
 def _clocks(origin: Origin, sampled_us: int | None = None) -> None:
     stated_us = origin.observed_at_us if sampled_us is None else sampled_us
-    observed = "" if stated_us is None else f"observed {words.moment(stated_us)}, "
-    recorded = f"recorded {words.moment(origin.block_time_us)}"
+    recorded = f"recorded {words.moment(origin.block_time_us, stated_us)}"
     with elements.note():
         elements.authors("by ", origin.authors)
-        with elements.line(observed):
+        if stated_us is not None:
+            elements.line(f"observed {words.moment(stated_us)}")
+        with elements.line():
             elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
 
 
-def commands(visit: Visit, twin: TwinDetail) -> None:
+def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
     """Adds the newest requests to its devices with their answers, if it has any."""
     if not twin.commands:
         return
@@ -130,7 +163,7 @@ def commands(visit: Visit, twin: TwinDetail) -> None:
         for command in reversed(twin.commands[-_LINKS_MAX:]):
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
-                    elements.text(command.name, "value")
+                    elements.term(model.name(command.name), command.name, "value")
                     elements.text("" if command.value is None else f" {words.value(command.value)}")
                     with elements.note():
                         elements.authors("sent by ", [command.sender], f"; {_answer_text(command)}")
@@ -147,45 +180,79 @@ def _answer_text(command: Command) -> str:
     return f"{words.authors(command.origin.authors)} answered {answer}"
 
 
+class LinkGroup(NamedTuple):
+    """The relationships of one name from or to a twin: their number, and the first ones."""
+
+    name: str
+    is_incoming: bool
+    total: int
+    links: tuple[Link, ...]
+
+
 class Surroundings(NamedTuple):
-    """A twin, the twins that lead to it, and those that are cut off without it."""
+    """A twin, its relationships, the twins that lead to it, and those cut off without it."""
 
     twin: TwinDetail
+    groups: list[LinkGroup]
+    successor_retired: bool
     upstream: Graph
     impact: Graph
 
 
 def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     """Returns a twin's surroundings at the time at which it was read."""
+    groups = [
+        *_groups(view, twin, twin.incoming, is_incoming=True),
+        *_groups(view, twin, twin.outgoing, is_incoming=False),
+    ]
+    retired = bool(twin.successor and details.retired_among(view, [twin.successor], twin.time_us))
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
     upstream = questions.upstream(view, twin.id, scope)
-    return Surroundings(twin, upstream, questions.impact(view, twin.id, scope))
+    return Surroundings(twin, groups, retired, upstream, questions.impact(view, twin.id, scope))
+
+
+def _groups(
+    view: View, twin: TwinDetail, links: Sequence[Link], *, is_incoming: bool
+) -> list[LinkGroup]:
+    """Returns the first groups, each named by the model of its first source."""
+    named = [list(each) for _, each in groupby(links, attrgetter("name"))][:_GROUPS_MAX]
+    groups = []
+    for each in named:
+        model_id = view.twin(each[0].source_id).model if is_incoming else twin.model
+        name = vocabulary.of_model(view, model_id).relationship(each[0].name)
+        first = tuple(each[: max(2, _LINKS_MAX // len(named))])
+        groups.append(LinkGroup(name, is_incoming, len(each), first))
+    return groups
 
 
 def connections(visit: Visit, around: Surroundings, at: str) -> None:
-    """Adds the twin's own relationships and those that point to it, as sentences."""
-    twin = around.twin
-    with elements.card("Connected to"):
-        for link in (*twin.incoming[:_LINKS_MAX], *twin.outgoing[:_LINKS_MAX]):
-            with elements.line(classes="entry"):
-                with elements.line(classes="grows"):
-                    _connection(twin.id, link, at)
-                verifying.button(visit, claims.of_link(visit, link), classes="button slight")
-        if not (twin.incoming or twin.outgoing):
+    """Adds the relationships that point to the twin and its own, counted by name."""
+    twin, over = around.twin, "over " if around.twin.more_incoming else ""
+    counts = f"{over}{len(twin.incoming):,} incoming, {len(twin.outgoing):,} outgoing"
+    with elements.card("Connected to", counts if around.groups else ""):
+        for group in around.groups:
+            with elements.line(classes="entry"), elements.line(classes="grows"):
+                _group(visit, around, group, at)
+        if not around.groups:
             elements.note("Nothing that you may see.")
-        if twin.more_incoming or max(len(twin.incoming), len(twin.outgoing)) > _LINKS_MAX:
+        if sum(len(each.links) for each in around.groups) < len(twin.incoming + twin.outgoing):
             with elements.line(classes="entry note"):
                 elements.link("There are more", _graph(twin.id, "around", at, steps=1))
 
 
-def _connection(twin_id: str, link: Link, at: str) -> None:
-    verb = words.relationship(link.name)
-    if link.source_id == twin_id:
-        elements.text(f"It {verb} ", "quiet")
-        elements.twin_link(link.target_id, at)
-    else:
-        elements.twin_link(link.source_id, at)
-        elements.text(f" {verb} it", "quiet")
+def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> None:
+    is_cut = around.twin.more_incoming and around.twin.incoming[-1].name == group.links[0].name
+    at_least = "at least " if is_cut and group.is_incoming else ""
+    twins = at_least + phrases.plural(group.total, "twin")
+    source, target = (twins, "this twin") if group.is_incoming else ("this twin", twins)
+    elements.note(f"{source} → {group.name} → {target}").set(title=group.links[0].name)
+    for link in group.links:
+        other = link.source_id if group.is_incoming else link.target_id
+        retired = link.source_retired if group.is_incoming else link.target_retired
+        with elements.line(classes="apart"):
+            with elements.line():
+                elements.twin_link(other, at, retired=retired)
+            verifying.button(visit, claims.of_link(visit, link), classes="button slight")
 
 
 def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> str:
@@ -199,7 +266,8 @@ def dependents(around: Surroundings, at: str) -> None:
     if all(each.name == PREDICTS for each in (*twin.incoming, *twin.outgoing)):
         return  # nothing depends on its predictor
     with elements.card("In the network"):
-        _traced("Upstream of it", around.upstream, at, "nothing")
+        if any(each.depth > 1 for each in around.upstream.twins):  # else they are listed above
+            _traced("Relationships lead to it from", around.upstream, at, "nothing")
         _traced("If it fails, these are cut off", around.impact, at, "none")
         with elements.line(classes="entry note"):
             elements.link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
@@ -211,7 +279,7 @@ def _traced(label: str, graph: Graph, at: str, none: str) -> None:
         elements.note(label)
         for position, each in enumerate(others[:_NAMED_MAX]):
             elements.text(", " if position else "")
-            elements.twin_link(each.id, at)
+            elements.twin_link(each.id, at, retired=each.retired)
         if not others:
             elements.text(none)
         if len(others) > _NAMED_MAX or graph.cut:
@@ -220,7 +288,7 @@ def _traced(label: str, graph: Graph, at: str, none: str) -> None:
             elements.link(rest, _graph(graph.twin_id or "", graph.question, at))
 
 
-def readers(twin: TwinDetail) -> None:
+def readers(twin: TwinDetail, model: Vocabulary) -> None:
     """Adds who may read the twin now: by default, and by its own rules."""
     rules = twin.policy.rules
     with elements.card("Who may read this"), elements.line(classes="stack close"):
@@ -229,26 +297,27 @@ def readers(twin: TwinDetail) -> None:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
         Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
         for rule in rules[:_RULES_MAX]:
-            Tag("p", text=_rule(rule))
+            Tag("p", text=_rule(rule, model))
         if twin.policy.partial or len(rules) > _RULES_MAX:
             elements.note("It has further access rules, which are not shown here.")
 
 
-def _rule(rule: Rule) -> str:
+def _rule(rule: Rule, model: Vocabulary) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
     rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
-    part = words.key(rule.path) if rule.path else "all of it"
+    part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
     subject = operations.subject_phrase(rule.subject.text)
     return f"By an access rule, {subject} {may} {rights} {part}{end}."
 
 
-def about(twin: TwinDetail) -> None:
+def about(around: Surroundings) -> None:
     """Adds the twin's model, owner and version."""
+    twin = around.twin
     with elements.card("About"):
         with elements.fact("model"):
-            elements.link(twin.model or "none", elements.address("/twins", {"model": twin.model}))
+            elements.model_link(twin.model or "none", twin.model)
         elements.facts({"owner": twin.owner, "updates": f"{twin.version:,}"})
         if twin.successor:
             with elements.fact("replaced by"):
-                elements.twin_link(twin.successor)
+                elements.twin_link(twin.successor, retired=around.successor_retired)
