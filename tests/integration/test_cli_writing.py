@@ -188,3 +188,50 @@ def test_an_operator_creates_a_twin_with_a_private_value_and_a_second_signer(run
     private = ("cost=3", "--for", "member:maintenance", "--as", "utility/shift")
     json_of(run, "twin", "create", "kiln", *private, *also)
     assert json_of(run, "twin", "get", "kiln")["reported"] == {"cost": 3}
+
+
+def test_lines_change_the_fields_of_an_object_that_is_stored_whole(run: Run) -> None:
+    create = {"operation": "create", "twin": "hall", "set": {"site": {"town": "Aalen"}}}
+    climb = {"operation": "update", "twin": "hall", "increment": {"site/floor": 1}}
+    for option in ("--dry-run", "--in-order"):
+        done = run("tx", "submit", write_lines("all.jsonl", create, climb, climb), option)
+        assert done.exit_code == 0, done.output
+    json_of(run, "tx", "submit", write_lines("one.jsonl", climb), "--receipt", "one.proof")
+    assert '{"floor": 3, "town": "Aalen"}' in run("twin", "get", "hall").stdout
+    ahead = write_lines("ahead.jsonl", climb, {**climb, "observed_at_us": 10**18})
+    assert "line 2: the time of observation" in run("tx", "submit", ahead).stderr
+
+
+def test_commands_warn_of_lost_digits_and_of_late_and_repeated_values(run: Run) -> None:
+    Path("a.csv").write_text("2020-01-01T00:00Z,1.10\n")
+    Path("b.csv").write_text("2020-01-01T00:00Z,2\n")
+    Path("c.jsonl").write_text('{"operation": "update", "twin": "drive", "set": {"v": 1.10}}')
+    for words, text in {
+        "twin create drive firmware=1.10": "'1.10' was read as the number 1.1",
+        "tx submit c.jsonl": "'1.10' was read",
+        "twin record drive code --csv a.csv": "'1.10' was read",
+        "twin record drive code --csv b.csv --dry-run": "already has a sample",
+        "twin set drive firmware=2 --observed-at now-1h": "in place of a newer value",
+        "twin samples drive cdoe": "has no series cdoe; it has code",
+    }.items():
+        (warning,) = json.loads(run(*words.split(), "--json").stdout)["warnings"]
+        assert text in warning
+
+
+def test_a_retired_twin_is_marked_where_another_leads_to_it(run: Run) -> None:
+    lines = [{"operation": "create", "twin": each} for each in ("fan", "duct")]
+    lines += [{"operation": "relate", "source": "fan", "name": "feeds", "target": "duct"}]
+    lines += [{"operation": "retire", "twin": "duct"}]
+    run("tx", "submit", write_lines("all.jsonl", *lines), "--in-order", "--wait", "certified")
+    assert "duct (retired)" in run("twin", "get", "fan").stdout
+    for options in ((), ("--unverified",)):
+        assert run("twin", "trace", "fan", *options).stdout == "fan\n  duct  retired\n"
+
+
+def test_a_model_with_properties_of_a_relationship_is_told_that_they_are_not_stored(run: Run):
+    medium = {"@type": "Property", "name": "medium", "schema": "string"}
+    feeds = {"@type": "Relationship", "name": "feeds", "properties": [medium]}
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Duct;1", "@type": "Interface"}
+    file = write_lines("duct.json", {**model, "contents": [feeds]})
+    for verb in ("check", "add"):
+        assert "cannot store: feeds.medium" in run("model", verb, file).stderr

@@ -17,6 +17,7 @@ from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Identity,
+    LedgerWarning,
     Permission,
     Profile,
     Role,
@@ -88,7 +89,10 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
             for name in ("writer", other):
                 admin.access.revoke(twin_id, f"identity:utility/{name}", [Permission.READ])
         admin.submit(*(each for n, body in RULES.items() for each in adopted(definition(body, n))))
-        receipt = clients["writer"].submit(op.update_twin("pump", set={"flow": -1}), certified=True)
+        with pytest.warns(LedgerWarning, match="failed on"):
+            receipt = clients["writer"].submit(
+                op.update_twin("pump", set={"flow": -1}), certified=True
+            )
         for each in clients.values():
             each.linearize()
         yield World(folder, node.genesis.chain_id, clients, receipt)

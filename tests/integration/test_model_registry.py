@@ -214,7 +214,7 @@ def test_an_id_that_the_shell_cut_off_leads_to_the_list(world: World):
 
 def test_a_misfit_leads_to_the_model(world: World):
     output = world.fail("MODEL_VIOLATION", "twin", "create", "misfit", "--model", PUMP, "haed=1")
-    assert "motor/shaft" in User().follow(Step.SHOW_MODEL, output, model=PUMP)
+    assert "motor/shaft" in User().follow(Step.SHOW_MODEL, output)
 
 
 def test_show_lists_what_is_inherited_and_in_components(world: World):

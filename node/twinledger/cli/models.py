@@ -16,15 +16,17 @@ from twinledger.cli.shell.output import (
     print_table,
     time_text,
     wants_json,
+    warnings_json,
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import InvalidDocuments, proofs
+from twinledger.client.warning import warn
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.files.user_files import read_json_files
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.describing import Part, label, parts_by_path
+from twinledger.twins.models.describing import Part, label, parts_by_path, unstored_parts
 
 
 @click.group(cls=ExampledGroup, example="twinledger model check pump.json")
@@ -61,8 +63,9 @@ def check(paths: tuple[Path, ...]) -> None:
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         _exit_with_problems(parsed.problems)
+    warn(unstored_parts(parsed.models))
     print_answer(
-        {"models": ids, "problems": []},
+        {"models": ids, "problems": [], **warnings_json([])},
         "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),
     )
 

@@ -2,8 +2,8 @@
 
 Each thing that a client does is one call, to any node, which returns a record or raises a typed
 error. Lost connections, busy nodes and changes of leader are handled inside: the same signed bytes
-go to the next node until the deadline. The SDK never decides anything about the ledger, never signs
-twice for one call, never raises a gRPC error, and never imports the server.
+go to the next node until the deadline. The SDK never decides anything about the ledger, signs again
+only what has had no effect, never raises a gRPC error, and never imports the server.
 
 Read in this order:
 
@@ -16,6 +16,7 @@ Read in this order:
 * ``connection/``: nodes, retries and errors.
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.
 * ``content/``: private properties and files, which go to and come from their holders only.
+* ``writing/``: warnings of late and repeated values; objects and enums in the ledger's form.
 * ``rule_warnings/``: what a transaction would do to the rules in force.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
 * ``former_names``: what programs used before 1.0.0.

@@ -16,7 +16,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.streams import after_block
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.receipts import Wait
+from twinledger.client.records.receipts import TransactionStatus, Wait
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.wire import PropertyValue
@@ -79,12 +79,14 @@ async def send(
 
     With an unproven one, a node could have the caller wait for the answer to another request.
     """
-    status = await sender.submit(
-        await sender.sign([request], authors),
-        Wait.CERTIFIED,
-        timeout_seconds,
-        prove_receipt=reads.prove_receipt,
-    )
+
+    async def attempt(sent: Sequence[operations.Operation]) -> TransactionStatus:
+        transaction = await sender.sign(sent, authors)
+        return await sender.submit(
+            transaction, Wait.CERTIFIED, timeout_seconds, prove_receipt=reads.prove_receipt
+        )
+
+    status = await sender.write([request], attempt, timeout_seconds)
     return receipt_of(status).events[0].version
 
 

@@ -35,15 +35,21 @@ from twinledger.client.rules import RuleRegistry
 from twinledger.client.sending.pipeline import Pipeline, Source, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
-from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
+from twinledger.client.sending.transactions import (
+    SignedTransaction,
+    TransactionInput,
+    unsent_operations,
+)
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
+from twinledger.client.writing.writer import Writer
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 
 WINDOW: Final = 1024
@@ -76,6 +82,7 @@ class Ledger:
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
         self.content: Contents = Contents(session, sender, reads, self._opener)
         self.models: Models = Models(sender, reads)
+        sender.writer = self._writer = Writer(session, reads, self.models)
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
@@ -157,8 +164,14 @@ class Ledger:
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
             LedgerError: it was refused, and no node has accepted it.
         """
-        transaction = await self._sender.sign(operations, authors, timeout_seconds)
-        return await self._send(transaction, certified, timeout_seconds)
+
+        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
+            transaction = await self._sender.sign(sent, authors, timeout_seconds)
+            return await self._send(transaction, wait, timeout_seconds)
+
+        wait = Wait.CERTIFIED if certified else Wait.COMMITTED
+        status = await self._sender.write(operations, attempt, timeout_seconds)
+        return self._sender.warn_after(receipt_of(status))
 
     async def send(
         self,
@@ -172,19 +185,30 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does.
         """
+        wait = Wait.CERTIFIED if certified else Wait.COMMITTED
+        status = await self._warn_and_send(transaction, wait, timeout_seconds)
+        return self._sender.warn_after(receipt_of(status))
+
+    async def _warn_and_send(
+        self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
+    ) -> TransactionStatus:
         if self._lookout:
             await self._lookout.before_item(transaction, timeout_seconds)
-        return await self._send(transaction, certified, timeout_seconds)
+        operations = unsent_operations(transaction) if self._writer.warns else ()
+        await self._writer.warn_of(operations, timeout_seconds)
+        try:
+            return await self._send(transaction, wait, timeout_seconds)
+        except LedgerError:
+            self._writer.forget(operations)
+            raise
 
     async def _send(
-        self, transaction: SignedTransaction, certified: bool, timeout_seconds: float | None
-    ) -> TransactionReceipt:
-        wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        prove_receipt = self._reads.prove_receipt if certified else None
-        status = await self._sender.submit(
+        self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
+    ) -> TransactionStatus:
+        prove_receipt = self._reads.prove_receipt if wait is Wait.CERTIFIED else None
+        return await self._sender.submit(
             transaction, wait, timeout_seconds, prove_receipt=prove_receipt
         )
-        return self._sender.warn_after(receipt_of(status))
 
     async def post(
         self, transaction: SignedTransaction, *, timeout_seconds: Seconds | None = None
@@ -194,9 +218,7 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does, but `Rejected` only if a block has already rejected it.
         """
-        if self._lookout:
-            await self._lookout.before_item(transaction, timeout_seconds)
-        return await self._sender.submit(transaction, Wait.NONE, timeout_seconds)
+        return await self._warn_and_send(transaction, Wait.NONE, timeout_seconds)
 
     async def simulate(
         self,
@@ -204,7 +226,7 @@ class Ledger:
         co_authors: Sequence[str] = (),
         timeout_seconds: Seconds | None = None,
     ) -> Simulation:
-        """Returns what `submit` would do now, and changes nothing. The answer is not proven.
+        """A dry run: returns what `submit` would do now, and changes nothing. It is not proven.
 
         This client's identity is the first author. It must be allowed to read all of each twin that
         would change, and twins that are hidden from it count as absent. Only admins and auditors
@@ -291,6 +313,7 @@ class Ledger:
             wait=wait,
             timeout_seconds=timeout_seconds,
             rule_warnings=self._lookout,
+            writer=self._writer,
         )
 
     async def transaction(
@@ -444,8 +467,14 @@ class Ledger:
 
 
 def relay_only(ledger: Ledger) -> None:
-    """Stops the warnings about rules, for a client that sends the transactions of others."""
+    """Stops all warnings, for a client that sends the transactions of others."""
     ledger._lookout = ledger._sender.rule_warnings = None  # noqa: SLF001 - its own module
+    writer_of(ledger).warns = False
+
+
+def writer_of(ledger: Ledger) -> Writer:
+    """Returns a client's writer, for the parts of twinledger that sign before they send."""
+    return ledger._writer  # noqa: SLF001 - its own module
 
 
 def session_of(ledger: Ledger) -> Session:

@@ -19,9 +19,11 @@ from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PropertyValue
+from twinledger.client.writing.enums import may_have_names, with_enum_values
+from twinledger.client.writing.objects import reshaped
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
@@ -83,13 +85,14 @@ class Migration:
             twin = await self._twin(self.twin_id)
             if await self._changed_units(twin):
                 raise DoesNotFit(await self._misfits())
-            transaction = self._operations(twin)
+            transaction = await self._operations(twin)
             try:
                 return await (self._simulate if dry_run else self._submit)(transaction)
             except Rejected as rejected:
                 if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
                     raise DoesNotFit(misfits) from rejected
-                if rejected.code is not Code.MIGRATION_OUTDATED or not attempts_left:
+                is_outdated = rejected.code in (Code.MIGRATION_OUTDATED, Code.VERSION_MISMATCH)
+                if not is_outdated or not attempts_left:
                     raise
 
     async def _simulate(self, transaction: Sequence[Operation]) -> Simulation:
@@ -103,24 +106,31 @@ class Migration:
     async def _twin(self, twin_id: str) -> Twin:
         return await self.reads.twin(twin_id, self.timeout_seconds)
 
-    def _operations(self, twin: Twin) -> list[Operation]:
-        values = self._values_after(twin)
-        size = sum(len(encode(value)) for value in values.values())
-        message = operation_pb2.MigrateTwin(
-            twin_id=self.twin_id,
-            model=self.model,
-            changes=self.changes,
-            properties=sorted(f"{section}/{path}" for section, path in values),
-            relationships=sorted(map("/".join, self._relationships_after(twin))),
-            value_bytes=size + size // 8 + _SPARE_BYTES,
+    async def _operations(self, twin: Twin) -> list[Operation]:
+        migration = Operation(
+            migrate_twin=operation_pb2.MigrateTwin(
+                twin_id=self.twin_id, model=self.model, changes=self.changes
+            )
         )
+        if may_have_names(migration) and self.model.startswith(CHECKED_PREFIX):
+            with suppress_codes(Code.MODEL_NOT_FOUND):  # the ledger rejects that
+                migration = with_enum_values(migration, await self._parts(self.model))
         removals = [operations.unrelate(self.twin_id, *each) for each in self.unrelate]
-        return [*removals, Operation(migrate_twin=message)]
+        transaction = reshaped([*removals, migration], self.twin_id, twin)
+        message = transaction[-1].migrate_twin
+        values = self._values_after(twin, message.changes)
+        size = sum(len(encode(value)) for value in values.values())
+        message.properties.extend(sorted(f"{section}/{path}" for section, path in values))
+        message.relationships.extend(sorted(map("/".join, self._relationships_after(twin))))
+        message.value_bytes = size + size // 8 + _SPARE_BYTES
+        return transaction
 
-    def _values_after(self, twin: Twin) -> dict[tuple[Section, str], PropertyValue]:
+    def _values_after(
+        self, twin: Twin, changes: Sequence[Change]
+    ) -> dict[tuple[Section, str], PropertyValue]:
         values: dict[tuple[Section, str], PropertyValue]
         values = {(each.section, each.path): each.value for each in twin.properties}
-        for change in map(ChangedProperty.from_message, self.changes):
+        for change in map(ChangedProperty.from_message, changes):
             if change.action is Action.DELETE:
                 values.pop((change.section, change.path), None)
             else:
@@ -137,7 +147,8 @@ class Migration:
         if model is None:
             return []
         refusals: dict[str, LedgerError] = {}
-        for (section, path), value in self._values_after(twin).items():
+        changes = (await self._operations(twin))[-1].migrate_twin.changes
+        for (section, path), value in self._values_after(twin, changes).items():
             try:
                 model.property_type(section, path).conform(value)
             except LedgerError as error:

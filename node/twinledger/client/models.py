@@ -17,6 +17,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
+from twinledger.client.warning import warn
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
@@ -27,7 +28,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.models import ModelRecord, read_model
-from twinledger.twins.models.describing import difference
+from twinledger.twins.models.describing import difference, unstored_parts
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 
@@ -88,6 +89,7 @@ class Models:
                 naming every missing namespace; the errors of `Ledger.submit`.
         """
         models = await self._parse(documents, timeout_seconds)
+        warn(unstored_parts(models))
         if dry_run:
             plan = await self._plan(models, timeout_seconds)
             await self._sender.warn_before(

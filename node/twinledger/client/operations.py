@@ -10,7 +10,14 @@ from typing import Any, Final, TypeAlias
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Count, Microseconds, Time
 from twinledger.client.samples import Pairs, batch_message, cut_into_batches, samples_by_series
-from twinledger.client.wire import Value, microseconds, request, stated_microseconds, to_message
+from twinledger.client.wire import (
+    Value,
+    check_stated_times,
+    microseconds,
+    request,
+    stated_microseconds,
+    to_message,
+)
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
@@ -688,7 +695,7 @@ def from_json(content: Any, path: str = "") -> Operation:
         path: The position of the operation in a larger document, for errors.
 
     Raises:
-        LedgerError: as `json_form.message_from_json`.
+        LedgerError: as `json_form.message_from_json`; BAD_REQUEST for a time in seconds.
     """
     shorthands = {}
     if isinstance(content, dict):
@@ -696,6 +703,7 @@ def from_json(content: Any, path: str = "") -> Operation:
         content = {name: item for name, item in content.items() if name not in shorthands}
         shorthands = {name: item for name, item in shorthands.items() if item is not None}
     operation = json_form.message_from_json(Operation, content, path)
+    check_stated_times(operation)
     message = getattr(operation, str(operation.WhichOneof("kind")))
     # Each shorthand is inserted at the front, so the last one comes first.
     for name, entries in reversed(shorthands.items()):

@@ -126,7 +126,7 @@ def absent(twin_id: str, *, at: int | None = None) -> Question:
 
 @checked
 def history(twin_id: str, *, at: int | None = None) -> Question:
-    """Asks for a twin's passport: the whole twin and every update it has had."""
+    """Asks for the whole twin and every update it has had. This is no product passport."""
     return Question("history", {"twin_id": twin_id, "height": at})
 
 

@@ -14,6 +14,8 @@ from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
+from twinledger.client.reading.hints import warn_if_no_series
+from twinledger.client.reading.model_lists import Listing
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
@@ -402,6 +404,7 @@ class Twins:
         prefix: str = "",
         owner: str = "",
         model: str = "",
+        subtypes: bool = False,
         only_active: bool = False,
         after: str = "",
     ) -> AsyncGenerator[Twin, None]:
@@ -409,9 +412,13 @@ class Twins:
 
         Twins are read as needed, each at its own height and at the cost of one `get`; `summaries`
         is much cheaper. Each twin is proven, but the completeness of the list is not.
+
+        With `subtypes`, `model` may be a short name, and includes its subtypes and later versions.
+        Without, a warning names those that the list leaves out.
         """
         request = twin_requests.listing(prefix, owner, model, only_active, after)
-        return self._opener.twins(whole_twins(self._reads, request))
+        listing = Listing(self._session, self._reads, request, subtypes=subtypes)
+        return self._opener.twins(whole_twins(self._reads, listing))
 
     def summaries(
         self,
@@ -419,6 +426,7 @@ class Twins:
         prefix: str = "",
         owner: str = "",
         model: str = "",
+        subtypes: bool = False,
         only_active: bool = False,
         after: str = "",
     ) -> AsyncGenerator[TwinSummary, None]:
@@ -426,9 +434,8 @@ class Twins:
 
         Pages of 500 are fetched as needed, each at its own height and with one proof.
         """
-        return self._reads.summaries(
-            twin_requests.listing(prefix, owner, model, only_active, after)
-        )
+        request = twin_requests.listing(prefix, owner, model, only_active, after)
+        return Listing(self._session, self._reads, request, subtypes=subtypes).summaries()
 
     def history(self, twin_id: str, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
@@ -453,7 +460,10 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more.
         """
-        return await read_samples(self._session, self._reads, twin_id, series, start, end)
+        samples = await read_samples(self._session, self._reads, twin_id, series, start, end)
+        if not samples:
+            await warn_if_no_series(self._session, twin_id, series)
+        return samples
 
     async def totals(
         self,
@@ -472,7 +482,10 @@ class Twins:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds.
         """
         request = twin_requests.totals(twin_id, series, microseconds(start), microseconds(end))
-        return (await self._reads.totals(request, timeout_seconds))[0]
+        totals = (await self._reads.totals(request, timeout_seconds))[0]
+        if not totals.count:
+            await warn_if_no_series(self._session, twin_id, series)
+        return totals
 
     async def hourly_totals(
         self, twin_id: str, series: str, start: Time, end: Time
@@ -481,8 +494,11 @@ class Twins:
 
         Pages of 500 hours are fetched as needed, each at its own height and with one proof.
         """
-        for request in twin_requests.hourly_pages(twin_id, series, start, end):
-            for hour in await self._reads.totals(request, None):
+        for page, request in enumerate(twin_requests.hourly_pages(twin_id, series, start, end)):
+            hours = await self._reads.totals(request, None)
+            if page == 0 and not any(each.count for each in hours):
+                await warn_if_no_series(self._session, twin_id, series)
+            for hour in hours:
                 yield hour
 
     async def calendar_totals(
@@ -511,8 +527,12 @@ class Twins:
             LedgerError: as `totals`. BAD_REQUEST comes before the first period, also in a zone
                 whose days do not begin at a full hour of UTC.
         """
-        for request in twin_requests.calendar_periods(twin_id, series, (start, end), every, tz):
-            yield (await self._reads.totals(request, None))[0]
+        requests = twin_requests.calendar_periods(twin_id, series, (start, end), every, tz)
+        for position, request in enumerate(requests):
+            totals = (await self._reads.totals(request, None))[0]
+            if position == 0 and not totals.count:
+                await warn_if_no_series(self._session, twin_id, series)
+            yield totals
 
     async def trace(
         self,

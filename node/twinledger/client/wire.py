@@ -2,13 +2,15 @@
 
 `int` and `float` stay apart: 13 is an int and 13.0 a double, on the ledger as in Python. A
 `datetime` with a time zone is written as a timestamp; reads always return a `Timestamp`, which
-keeps the microsecond and needs no time zone. Tuples are written as lists. An argument that protobuf
-rejects becomes a LedgerError.
+keeps the microsecond and needs no time zone. Tuples are written as lists, a `date` as its ISO text,
+and a `Decimal` as the number that has its digits. An argument that protobuf rejects
+becomes a LedgerError.
 """
 
 import math
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from enum import Enum
 from typing import Annotated, Any, Final, TypeAlias, TypeVar
 
@@ -19,14 +21,16 @@ from twinledger.ledger import values
 from twinledger.ledger.canonical import EPOCH, MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.v1 import telemetry_pb2, value_pb2
+from twinledger.v1 import operation_pb2, telemetry_pb2, value_pb2
 
 PropertyValue: TypeAlias = CanonicalValue
 """A value as reads return it."""
 
 Value: TypeAlias = Annotated["_Plain | Sequence[Value] | Mapping[str, Value]", UNCHECKED]
 """A value as writes accept it; `to_message` checks it."""
-_Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
+_Plain: TypeAlias = (
+    bool | int | float | str | bytes | Timestamp | datetime | date | Decimal | Enum | None
+)
 
 PAGE_SIZE: Final = 500
 """The items that the SDK asks for in one page of any list."""
@@ -69,6 +73,15 @@ def stated_microseconds(time: datetime | Timestamp | int) -> int:
     return microseconds(time)
 
 
+def check_stated_times(operation: operation_pb2.Operation) -> None:
+    """Does what `stated_microseconds` does, for an operation whose times were given as numbers."""
+    message = getattr(operation, operation.WhichOneof("kind") or "record")
+    stated_microseconds(getattr(message, "observed_at_us", 0))
+    for batch in operation.record.batches:
+        for time_us in batch.times_us:
+            stated_microseconds(time_us)
+
+
 def to_message(value: Value) -> value_pb2.Value:
     """Converts a value to its protobuf message.
 
@@ -106,10 +119,38 @@ def _canonical(value: Any, depth_left: int) -> PropertyValue:
         case list() | tuple():
             _check_depth(depth_left)
             return [_canonical(item, depth_left - 1) for item in value]
+    return _canonical(_plain(value), depth_left)
+
+
+def _plain(value: Any) -> Any:
+    """Returns the built-in value that a value of another type stands for."""
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, Decimal):
+        return _number(value)
     kind = getattr(getattr(value, "dtype", None), "kind", None)
     if kind in ("b", "i", "u", "f") and value.shape == ():  # a number of NumPy, as pandas has them
-        return _canonical(float(value) if kind == "f" else value.item(), depth_left)
+        return float(value) if kind == "f" else value.item()
     raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} is no kind of value")
+
+
+def _number(value: Decimal) -> float:
+    if not value.is_finite():
+        raise LedgerError(Code.NOT_FINITE, str(value))
+    if int(value.as_tuple().exponent) >= 0 and -(2**63) <= value < 2**63:
+        return int(value)
+    if not fits_double(value):
+        detail = f"a double cannot hold all digits of {value}; round it, or write it as a text"
+        raise LedgerError(Code.BAD_VALUE, detail)
+    return float(value)
+
+
+def fits_double(number: Decimal) -> bool:
+    """Returns whether a double, printed shortest or with as many digits, gives a number back."""
+    double, digits = float(number), len(number.as_tuple().digits)
+    return number in (Decimal(repr(double)), Decimal(f"{double:.{digits}g}"))
 
 
 def _finite(value: float) -> float:

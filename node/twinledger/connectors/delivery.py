@@ -14,12 +14,14 @@ from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from twinledger.client import Expired, Ledger, Rejected, Samples
-from twinledger.client.ledger import session_of
+from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending import recording
+from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
+from twinledger.client.writing.times import SERIES
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
@@ -79,6 +81,7 @@ class Delivery:
         Raises:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
+        writer_of(ledger).warns = False  # `_commit` reports problems instead
         self._height = self._height or (await ledger.head()).header.height
         if pending := await self._on_disk(self._store.pending):
             await self._settle(ledger, pending)
@@ -149,13 +152,26 @@ class Delivery:
 
     async def _commit(self, ledger: Ledger, load: _Load, doubt: Rejected | None) -> Rejected | None:
         """Signs, stores and sends a transaction, and returns its rejection, if any."""
-        pending = Pending(ledger.sign(*load.operations), self._height, load.rows)
-        await self._on_disk(self._store.begin, pending)
-        failure = await self._settle(ledger, pending)
-        if isinstance(failure, Expired):
-            raise failure  # the next round signs anew, before any later row
-        self._screening.note_outcome(is_rejected=failure is not None, was_doubted=bool(doubt))
-        return failure
+
+        async def attempt(operations: Sequence[Operation]) -> None:
+            pending = Pending(ledger.sign(*operations), self._height, load.rows)
+            await self._on_disk(self._store.begin, pending)
+            if failure := await self._settle(ledger, pending):
+                raise failure  # if it has expired, the next round signs anew, before any later row
+
+        writer, rejection = writer_of(ledger), None
+        warnings = await writer.precautions.warnings(load.operations, None)
+        try:
+            await writer.send(load.operations, attempt, None)
+        except Rejected as error:
+            rejection = error
+        else:
+            for subject, (row, *_) in by_subject(load.rows if warnings else ()).items():
+                section = SERIES if row.kind == Kind.SAMPLE else "reported/"
+                if text := warnings.get((row.twin, section + row.name)):
+                    self._problems.report(subject, LedgerError(Code.TIME_DOUBTFUL, text))
+        self._screening.note_outcome(is_rejected=rejection is not None, was_doubted=bool(doubt))
+        return rejection
 
     async def _settle(self, ledger: Ledger, pending: Pending) -> Rejected | Expired | None:
         """Stores the outcome of the pending transaction, and returns why it had no effect."""
@@ -251,7 +267,9 @@ class Delivery:
 
 
 def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
-    """Raises what the ledger would, as far as that needs no state."""
+    """Raises what the ledger or the SDK's guards would, as far as that needs no state."""
+    if b"coordinates" in row.value:
+        check_positions(decode(row.value))
     if row.kind != Kind.ANSWER:
         check_not_ahead(row.name, row.time_us, now_us)
     if row.kind != Kind.SAMPLE:

@@ -869,20 +869,24 @@ class TracedTwin(google.protobuf.message.Message):
     TWIN_ID_FIELD_NUMBER: builtins.int
     MODEL_FIELD_NUMBER: builtins.int
     DEPTH_FIELD_NUMBER: builtins.int
+    RETIRED_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
     model: builtins.str
     """Its model."""
     depth: builtins.int
     """The fewest steps from the start."""
+    retired: builtins.bool
+    """Whether it is retired. A trace passes through retired twins."""
     def __init__(
         self,
         *,
         twin_id: builtins.str = ...,
         model: builtins.str = ...,
         depth: builtins.int = ...,
+        retired: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["depth", b"depth", "model", b"model", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["depth", b"depth", "model", b"model", "retired", b"retired", "twin_id", b"twin_id"]) -> None: ...
 
 global___TracedTwin = TracedTwin
 

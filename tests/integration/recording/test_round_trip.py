@@ -21,6 +21,7 @@ from twinledger.client import (
     Code,
     Identity,
     LedgerError,
+    LedgerWarning,
     Permission,
     Profile,
     Role,
@@ -68,7 +69,7 @@ def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         world = World(liar, other, Identity(node.admin.identity, node.key), folder)
         world.admin.save(folder / "key")
         replace(trusting(other), key=folder / "key").save(folder / "profile.toml")
-        with world.connected() as ledger:
+        with world.connected() as ledger, pytest.warns(LedgerWarning, match="both count"):  # noqa: PT031
             ledger.submit(*map(operations.create_twin, ("pump-7", "pump-8", "machine")))
             for part in (FLOW[:3], FLOW[3:]):
                 with ledger.twins.batcher() as batcher:

@@ -5,7 +5,7 @@ import math
 import os
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from enum import Enum, IntEnum, StrEnum
 from pathlib import Path
 from types import NoneType, UnionType
@@ -40,11 +40,11 @@ SAMPLES: list[tuple[object, tuple[object, ...]]] = [
     ("text", (str,)),
     (b"bytes", (bytes,)),
     (Path("gateway.key"), (Path, os.PathLike)),
-    (datetime(2026, 1, 1, tzinfo=UTC), (datetime,)),
+    (datetime(2026, 1, 1, tzinfo=UTC), (datetime, date)),
     ([], (Iterable, Sequence)),
     ({}, (Mapping,)),
     (len, (Callable,)),
-    (NAIVE, ()),
+    (NAIVE, (date,)),
     ("\ud800", ()),
     (math.nan, ()),
     (2**64, (float,)),

@@ -96,7 +96,7 @@ def remove(member: str) -> Change:
 @_change("rules remove_member_percent=66")
 @click.argument("texts", nargs=-1, required=True, metavar="NAME=N...")
 def rules(texts: tuple[str, ...]) -> Change:
-    """Changes rules and limits, each as NAME=N."""
+    """Changes voting rules and limits, each as NAME=N."""
     numbers = sorted(named_numbers(texts, (*RULE_RANGES, *RANGES)).items())
     return ChangeRules(
         tuple(each for each in numbers if each[0] in RULE_RANGES),

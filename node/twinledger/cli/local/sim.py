@@ -50,6 +50,9 @@ def sim(seed: int, nodes: int, events: int, minutes: float | None) -> None:
     Simulated nodes crash, lose messages and suffer disk faults. A seed, any number, determines the
     whole run. Prints a line for each seed; exits 1 at the first that breaks a safety rule, with the
     details needed to replay it.
+
+    It simulates no twin. To see what a change would do, add --dry-run to its command (in Python,
+    `ledger.simulate`).
     """
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)

@@ -10,7 +10,8 @@ from typing import Any, Final
 from twinledger.cli.mirror.options import Files, require_mirror
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.output import print_warnings
+from twinledger.cli.shell.output import print_warnings, wants_json
+from twinledger.client.warning import warn
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
@@ -50,7 +51,10 @@ def _ask(
     database: Database, identity: str, question: Callable[..., Any], /, *args: Any, **options: Any
 ) -> Any:
     with database.reading(None) as snapshot:  # these questions limit their own work
-        return question(View.open(snapshot, identity, time.time_ns() // 1_000), *args, **options)
+        answer = question(View.open(snapshot, identity, time.time_ns() // 1_000), *args, **options)
+    if not wants_json():  # there they are a part of the answer
+        warn(getattr(answer, "warnings", ()))
+    return answer
 
 
 def _await_mirror(database: Database, files: Files, connection: Connection) -> list[str]:

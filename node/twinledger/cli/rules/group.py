@@ -42,4 +42,7 @@ def rule() -> None:
 
     One member adds a rule. It binds only the twins of the members that accept it. docs/rules.md
     says how to write one.
+
+    Two other things are called rules: who may read or change a twin (see `access`), and how the
+    members vote (see `consortium`).
     """

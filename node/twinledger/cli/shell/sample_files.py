@@ -9,12 +9,13 @@ import json
 import math
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from twinledger.cli.shell.arguments import value_of
+from twinledger.cli.shell.numerals import doubtful_numerals
 from twinledger.client.samples import Samples, sample_of
 from twinledger.client.typed_times import parse_time
 from twinledger.client.wire import PropertyValue
@@ -28,8 +29,6 @@ from twinledger.ledger.untrusted import shortened
 _INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
 """More than JSON's numbers, because spreadsheets and loggers write more."""
-_CODE: Final = re.compile(r"0\d+|\d+[Ee]\d+", re.ASCII)
-"""A number that may be meant as a code, such as 0071 or 4E21."""
 _BEFORE_FORMULA: Final = re.compile(r";(?= *[=+\-@])")
 """A spreadsheet that splits at semicolons would begin a cell here, whatever the quotes say."""
 _WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
@@ -148,12 +147,11 @@ def sample_value(text: str, *, as_text: bool = False) -> PropertyValue:
     return float(text)
 
 
-def code_warnings(numerals: Iterable[str]) -> list[str]:
-    """Returns a warning if one of the values that were read as numbers looks like a code."""
-    code = next(filter(_CODE.fullmatch, numerals), None)
-    if code is None or not _is_number(number := sample_value(code)):
-        return []
-    return [f"{_quoted(code)} was read as the number {number!r}. Codes stay texts with --text."]
+def numerals_in(text: str, value: PropertyValue) -> list[str]:
+    """Returns a text that was read as a number, or the doubtful numbers in its list or map."""
+    if isinstance(value, list | dict):
+        return doubtful_numerals(text)
+    return [text] if _is_number(value) else []
 
 
 def _is_number(value: PropertyValue) -> bool:

@@ -123,6 +123,14 @@ class Report:
         self._sent, self._last_line = self._sent + 1, line.number
         self._progress.update(self._task, total=self._sent)
 
+    def line_at(self, position: int) -> Line:
+        """Returns a line that is in flight."""
+        return self._in_flight[position][0]
+
+    def add_sent_again(self, position: int, transaction: SignedTransaction) -> None:
+        """Records that a rejected line is passed to the SDK in another form."""
+        self._in_flight[position] = self.line_at(position), transaction
+
     def add_outcome(self, outcome: TransactionResult) -> None:
         """Counts and prints the outcome of one transaction."""
         (line, _), error = self._in_flight.pop(outcome.position), outcome.error

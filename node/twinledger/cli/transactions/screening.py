@@ -3,12 +3,14 @@
 import asyncio
 import io
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from typing import Final
 
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
 from twinledger.client.ledger import session_of
+from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt
@@ -51,7 +53,12 @@ class Screening:
             self._private[twin_id] = await self._ledger.content.private_paths(twin_id)
 
     async def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
-        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property."""
+        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property.
+
+        It also raises what the SDK's guards would, but names the line.
+        """
+        with errors_in_line(line_number) if line_number else nullcontext():
+            check_operations(transaction, self._ledger.now_us)
         await self.look_up([transaction])
         for update in _updates(transaction):
             for path in map(path_of, update.changes):

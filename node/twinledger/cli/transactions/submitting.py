@@ -2,6 +2,8 @@
 
 import io
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -24,13 +26,18 @@ from twinledger.client import (
     Identity,
     Ledger,
     LedgerError,
+    Operation,
     Proof,
+    Rejected,
     Stage,
     TransactionReceipt,
+    TransactionResult,
     Wait,
     proofs,
 )
 from twinledger.client.connection.ledger_time import LedgerTime
+from twinledger.client.ledger import writer_of
+from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.catalogue.steps import Step
@@ -68,9 +75,34 @@ async def submit_lines(
 
     with sending.in_flight():
         async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
-            report.add_outcome(outcome)
+            report.add_outcome(await _amended(ledger, outcome, report, wait))
             if report.output_error:
                 sending.interrupted.set()  # send no more, but learn the outcomes of the rest
+
+
+async def _amended(
+    ledger: Ledger, outcome: TransactionResult, report: Report, wait: Wait
+) -> TransactionResult:
+    """Sends a rejected line again if it needs only another form; returns its last outcome."""
+    if not isinstance(rejection := outcome.error, Rejected):
+        return outcome
+    position, interrupted = outcome.position, Sending.of(ledger).interrupted
+
+    async def attempt(sent: Sequence[Operation]) -> None:
+        nonlocal outcome
+        if interrupted.is_set():
+            return
+        report.add_sent_again(position, transaction := ledger.sign(*sent))
+        async for each in ledger.submit_many([transaction], wait=wait):
+            outcome = replace(each, position=position)
+        if isinstance(outcome.error, Rejected):
+            raise outcome.error
+
+    if not interrupted.is_set():
+        with suppress(Rejected):  # it is the outcome's error
+            meant = report.line_at(position).operations
+            await writer_of(ledger).send_again(meant, attempt, None, rejection)
+    return outcome
 
 
 async def _screened(
@@ -94,11 +126,13 @@ def sign_line(
     file: io.BufferedIOBase, target: Target, co_signers: Sequence[Identity]
 ) -> SignedTransaction:
     """Signs one transaction without asking any node, so its expiry goes by this machine's clock."""
+    content, time = only_transaction(file, "this command"), LedgerTime()
+    check_operations(content, time.now_us)
     return sign_transaction(
         target.trusted.chain_id,
         [target.identity, *co_signers] if target.identity else co_signers,
-        only_transaction(file, "this command"),
-        LedgerTime().expiry_us(),
+        content,
+        time.expiry_us(),
     )
 
 
@@ -115,9 +149,14 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
     took_effect = list[TransactionReceipt]()
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
+        async def attempt(
+            sent: Sequence[Operation],
+        ) -> tuple[SignedTransaction, TransactionReceipt]:
+            signed = ledger.sign(*sent)
+            return signed, await ledger.send(signed)
+
         await Screening(ledger).check(content)
-        transaction = ledger.sign(*content)
-        receipt = await ledger.send(transaction)
+        transaction, receipt = await writer_of(ledger).send(content, attempt, None)
         took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.

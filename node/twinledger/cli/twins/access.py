@@ -57,10 +57,10 @@ twinledger access explain maintenance/admin pump-7 reported/motor --devnet D
 def access() -> None:
     """Grants, revokes and explains who may do what to a twin.
 
-    SUBJECT says whom a rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or
-    identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired,
+    SUBJECT says whom an access rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE
+    or identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired,
     relationship, telemetry, command or event, or something within those, such as
-    reported/motor/speed.
+    reported/motor/speed. For the rules that act by themselves, see `rule`.
     """
 
 

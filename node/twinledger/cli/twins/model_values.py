@@ -7,12 +7,16 @@ from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar
 
 from twinledger.cli.shell.arguments import value_of
+from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
 from twinledger.client.typed_times import parse_time
+from twinledger.client.warning import warn
+from twinledger.client.writing.enums import enum_values
 from twinledger.ledger.errors import suppress_codes
+from twinledger.ledger.json_form import value_to_json
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
-from twinledger.twins.models.describing import parts_by_path, unit_at
+from twinledger.twins.models.describing import Part, parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _SECTIONS: Final = {"values": Section.REPORTED, "desired": Section.DESIRED}
@@ -46,6 +50,7 @@ async def as_meant(
 
     The model is read only after a misfit, so most writes need no read and no right to it.
     """
+    await warn_of_digits(ledger, arguments)
     try:
         return await attempt(arguments)
     except Rejected as rejected:
@@ -55,6 +60,32 @@ async def as_meant(
         if meant == arguments:
             raise
     return await attempt(meant)
+
+
+async def warn_of_digits(ledger: Ledger, arguments: Mapping[str, Any]) -> None:
+    """Warns of each value that loses digits as a number, unless the model says what it is."""
+    if not _doubtful(arguments):
+        return
+    if is_typed := bool(await registered_model(ledger, arguments)):
+        arguments = await fitted_to_model(ledger, arguments)
+    for numeral in _doubtful(arguments):
+        advice = """A text keeps its digits, and needs quotes: '"1.10"'."""
+        warn(digit_warnings([numeral], advice, is_quantity=is_typed))
+
+
+def _doubtful(arguments: Mapping[str, Any]) -> list[str]:
+    texts = [each.partition("=")[2] for name in _SECTIONS for each in arguments.get(name, ())]
+    texts += [arguments.get(name) or "" for name in ("request", "result")]
+    return [numeral for text in texts for numeral in doubtful_numerals(text)]
+
+
+async def registered_model(ledger: Ledger, arguments: Mapping[str, Any]) -> str | None:
+    """Returns the model of a command's twin; None for a label, or if the caller may not know."""
+    model_id: str | None = arguments.get("model")
+    if model_id is None:
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+            model_id = (await ledger.twins.get(arguments["twin_id"])).model
+    return model_id if model_id and model_id.startswith(CHECKED_PREFIX) else None
 
 
 async def fitted_to_model(
@@ -77,12 +108,13 @@ async def fitted_to_model(
     if not arguments.get("model") and not model_id.startswith(CHECKED_PREFIX):
         return meant
     compiled: dict[str, CompiledModel] = {}
-    for key, record in (await ledger.models.resolve(model_id)).items():
+    records = await ledger.models.resolve(model_id)
+    for key, record in records.items():
         compiled[key] = compile_model(read_model(record.model), compiled.get)
-    model = compiled[model_id]
+    model, parts = compiled[model_id], parts_by_path(model_id, records)
     for name in _SECTIONS.keys() & arguments:
         meant[name] = tuple(
-            _fitted_assignment(model, _SECTIONS[name], each, strict) for each in meant[name]
+            _fitted_assignment(model, parts, _SECTIONS[name], each, strict) for each in meant[name]
         )
     for name in _TYPES.keys() & arguments:
         type_of = partial(_TYPES[name], model, arguments["name"])
@@ -91,9 +123,11 @@ async def fitted_to_model(
 
 
 def _fitted_assignment(
-    model: CompiledModel, section: Section, assignment: str, strict: bool
+    model: CompiledModel, parts: Mapping[str, Part], section: Section, assignment: str, strict: bool
 ) -> str:
     path, equals, text = assignment.partition("=")
+    if (named := enum_values(value_of(text), parts, path)) != value_of(text):
+        text = json.dumps(value_to_json(named))
     form = _fitted(partial(model.property_type, section, path), text)
     if strict:
         model.property_type(section, path).conform(value_of(form))

@@ -22,7 +22,7 @@ from twinledger.twins.state_kinds import TABLE
 twinledger twin prove pump-7 --out pump-7.proof --devnet D
 twinledger twin prove pump-7 --property flow --out flow.proof --devnet D
 twinledger twin prove pump-7 --file manual.pdf --out manual.proof --devnet D
-twinledger twin prove pump-7 --history --at 108 --out passport.proof --devnet D
+twinledger twin prove pump-7 --history --at 108 --out history.proof --devnet D
 twinledger twin prove pump-7 --silent-between 100 108 --out quiet.proof --devnet D
 twinledger twin prove lot-7 --trace --out recall.proof --devnet D
 twinledger twin prove pump-9 --absent --out none.proof --devnet D
@@ -39,7 +39,12 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
 @click.option("--file", "file_name", metavar="NAME", help="Prove only this attached file.")
 @at_option
 @click.option("--absent", is_flag=True, help="Prove that there is no such twin.")
-@click.option("--history", is_flag=True, help="Include every update that it ever had.")
+@click.option(
+    "--history",
+    is_flag=True,
+    help="Include every update that it ever had. Such a proof is called a passport; it is no"
+    " product passport in the sense of a regulation.",
+)
 @click.option(
     "--trace", is_flag=True, help="Include every twin downstream, and prove that none is left out."
 )

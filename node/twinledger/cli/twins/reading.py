@@ -20,6 +20,7 @@ from twinledger.cli.shell.output import (
     print_warnings,
     time_text,
     wants_json,
+    warnings_json,
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
 from twinledger.cli.twins.devices import print_requests
@@ -69,15 +70,18 @@ def get(
 ) -> None:
     """Shows a twin: its properties, where each value came from, its relationships and series."""
 
-    async def work(ledger: Ledger) -> tuple[Twin, dict[str, str]]:
+    async def work(ledger: Ledger) -> tuple[Twin, dict[str, str], set[str]]:
         twin = await ledger.twins.get(twin_id, at=at, device_time=device_time)
-        return twin, {} if wants_json() else await units_of(ledger, twin)
+        if wants_json():
+            return twin, {}, set()
+        retired = await _retired_targets(ledger, twin) if at is None else set()
+        return twin, await units_of(ledger, twin), retired
 
-    twin, units = connection.run(work)
+    twin, units, retired = connection.run(work)
     if wants_json():
         print_json(twin)
     else:
-        _print_twin(twin, units, full)
+        _print_twin(twin, units, retired, full)
         if device_time:
             click.echo(f"\nBy the devices' time, from the updates up to version {twin.version}.")
         _note_partial(twin)
@@ -132,7 +136,14 @@ def _note_partial(*twins: Twin | None) -> None:
         click.echo("Parts that this identity may not read are left out.", err=True)
 
 
-def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
+async def _retired_targets(ledger: Ledger, twin: Twin) -> set[str]:
+    if not twin.relationships:
+        return set()
+    near = await ledger.twins.trace(twin.id, Direction.DOWNSTREAM, max_depth=1)
+    return {each.id for each in near.twins if each.retired}
+
+
+def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool) -> None:
     print_fields(
         [
             ("twin", twin.id),
@@ -148,7 +159,10 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
     _print_properties(twin, units, full)
     if twin.relationships:
         click.echo()
-        rows = [(each.name, each.target_id) for each in twin.relationships]
+        rows = [
+            (each.name, each.target_id + (" (retired)" if each.target_id in retired else ""))
+            for each in twin.relationships
+        ]
         print_table(("RELATIONSHIP", "TARGET"), rows)
     if twin.series:
         click.echo()
@@ -213,17 +227,29 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 @click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option("--owner", default="", help="Only twins of this member.")
 @click.option("--model", default="", help="Only twins of this model, by its whole id (dtmi:...).")
+@click.option(
+    "--subtypes",
+    is_flag=True,
+    help="Also those of its subtypes and later versions; --model may be a short name then.",
+)
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
 @connection_options
-def list_twins(prefix: str, owner: str, model: str, active: bool, connection: Connection) -> None:
+def list_twins(
+    prefix: str, owner: str, model: str, subtypes: bool, active: bool, connection: Connection
+) -> None:
     """Lists twins in the order of their ids."""
     twins = connection.collect(
         lambda ledger: ledger.twins.summaries(
-            prefix=prefix, owner=owner, model=model, only_active=active
+            prefix=prefix, owner=owner, model=model, subtypes=subtypes, only_active=active
         )
     )
     if wants_json():
-        print_json({"twins": [record_to_json(twin, without=("height",)) for twin in twins]})
+        print_json(
+            {
+                "twins": [record_to_json(twin, without=("height",)) for twin in twins],
+                **warnings_json([]),
+            }
+        )
         return
     print_table(
         ("TWIN", "OWNER", "VERSION", "STATE", "MODEL"),
@@ -314,7 +340,8 @@ def trace(
         print_json(result)
         return
     for twin in result.twins:
-        click.echo("  " * twin.depth + twin.id + (f"  ({twin.model})" if twin.model else ""))
+        model = f"  ({twin.model})" if twin.model else ""
+        click.echo("  " * twin.depth + twin.id + model + ("  retired" if twin.retired else ""))
     if result.truncated:
         click.echo(
             "... and maybe more: beyond --depth or 1,000 twins, or not certified yet", err=True

@@ -5,6 +5,7 @@ import time
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeAlias
@@ -16,6 +17,7 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.numerals import digit_warnings, loses_digits
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
@@ -26,12 +28,12 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.sample_files import (
     SampleFile,
-    code_warnings,
+    numerals_in,
     read_samples,
     sample_lines,
     sample_value,
 )
-from twinledger.cli.twins.model_values import as_meant, fitted_to_model
+from twinledger.cli.twins.model_values import as_meant, fitted_to_model, registered_model
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
@@ -45,10 +47,13 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.samples import check_not_ahead
+from twinledger.client.warning import redirected
+from twinledger.client.writing.enums import enum_values
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.models.describing import parts_by_path
 
 _RESUME: Final = "The same command, without --force, records what is missing."
 _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
@@ -97,6 +102,7 @@ def record(
     without a zone are UTC. Nothing is sent unless every line is valid.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
+    Another value for a recorded time corrects nothing: both count, and a warning says so.
     A dry run takes as many samples as fit one transaction.
     """
     if (value is None) == (file is None):
@@ -108,7 +114,7 @@ def record(
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
         if content is not None:
             fitted = content if force else await _fitted_file(ledger, typed, content)
-            warnings[:] = code_warnings(fitted.numerals)
+            warnings[:] = await _digit_warnings(ledger, typed, fitted.texts, fitted.values)
             return await _import(
                 ledger,
                 twin_id,
@@ -118,8 +124,8 @@ def record(
                 one_by_one=one_by_one,
                 dry_run=dry_run,
             )
-        warnings[:] = code_warnings([meant["sample"]]) if not text else []
         sample = sample_value(meant["sample"], as_text=text and meant == typed)
+        warnings[:] = await _digit_warnings(ledger, typed, [meant["sample"]], [sample])
         samples = Samples([time.time_ns() // 1000], [sample])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
@@ -139,8 +145,20 @@ def record(
     _print_result(f"{twin_id}'s {series}", content, *result, warnings)
 
 
+async def _digit_warnings(
+    ledger: Ledger, typed: Mapping[str, Any], texts: Sequence[str], values: Sequence[PropertyValue]
+) -> list[str]:
+    numerals = [it for each in map(numerals_in, texts, values) for it in each if loses_digits(it)]
+    is_quantity = bool(numerals and await registered_model(ledger, typed))
+    return digit_warnings(numerals, "Codes stay texts with --text.", is_quantity=is_quantity)
+
+
 async def _fitted_file(ledger: Ledger, typed: Mapping[str, Any], file: SampleFile) -> SampleFile:
-    """Returns the file with its numbers as texts, if the twin's model takes only texts there."""
+    """Returns the file as the twin's model takes it: numbers as texts, or enum names as values."""
+    if not file.numerals and (model_id := await registered_model(ledger, typed)):
+        # Not left to the SDK, or a repeated import would not know its samples again.
+        parts = parts_by_path(model_id, await ledger.models.resolve(model_id))
+        return replace(file, values=[enum_values(v, parts, typed["name"]) for v in file.values])
     first = {**typed, "sample": next(iter(file.numerals), None)}
     with suppress_codes(Code.ACCESS_DENIED):  # the import says what that means
         if await fitted_to_model(ledger, first) != first:
@@ -227,9 +245,10 @@ async def _recorded_before(ledger: Ledger, twin_id: str, series: str, file: Samp
     """Returns the samples that the series has in the file's span of time."""
     await ledger.linearize()  # an interrupted import may have used another node
     try:
-        return await ledger.twins.samples(
-            twin_id, series, min(file.times_us), max(file.times_us) + 1
-        )
+        with redirected(lambda _: None):  # that the series is new is no news here
+            return await ledger.twins.samples(
+                twin_id, series, min(file.times_us), max(file.times_us) + 1
+            )
     except LedgerError as error:
         if error.code is Code.PRUNED:
             error.detail += ". Nothing was sent. With --force, every line counts as new"
@@ -284,5 +303,6 @@ def print_samples(
 
     samples = connection.run(work)
     print_answer(
-        {"twin": twin_id, "series": series, **samples.to_json()}, "\n".join(sample_lines(samples))
+        {"twin": twin_id, "series": series, **samples.to_json(), **warnings_json([])},
+        "\n".join(sample_lines(samples)),
     )

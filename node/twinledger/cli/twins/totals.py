@@ -11,7 +11,13 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_table,
+    wants_json,
+    warnings_json,
+)
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
 from twinledger.client.local_time import (
@@ -24,8 +30,7 @@ from twinledger.client.local_time import (
 )
 from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import shortened
-from twinledger.proofs.wording.phrases import names, rounded
+from twinledger.proofs.wording.phrases import rounded
 from twinledger.twins.totals import hour_text
 
 
@@ -133,7 +138,7 @@ def totals(
         question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
         write_proof(question, None, out, connection)
     elif wants_json():
-        print_json({"twin": twin_id, "series": series, "totals": rows})
+        print_json({"twin": twin_id, "series": series, "totals": rows, **warnings_json([])})
     elif every:
         print_table(
             ("FROM", "TO", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
@@ -157,15 +162,10 @@ def _figures(row: Totals) -> tuple[object, ...]:
 
 
 async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
-    """Says whether the name or the range is the reason that there are no samples."""
-    twin = await ledger.twins.get(twin_id)
-    known = {each.name: each for each in twin.series}
-    if series in known:
-        first, last = hour_text(known[series].earliest_us), hour_text(known[series].latest_us)
-        note = f"The samples of {series} lie in the hours from {first} to {last}."
-    elif series in twin.reported:
-        note = f"{series} is a property of {twin_id}, not a series: its values are in the history."
-    else:
-        others = shortened(names(known), 200, "...") or "none"
-        note = f"{twin_id} has no series {series}; it has {others}."
-    click.echo(note, err=True)
+    """Says where the samples lie, if a range has none. The SDK warns of a wrong name."""
+    for each in (await ledger.twins.get(twin_id)).series:
+        if each.name == series:
+            first, last = hour_text(each.earliest_us), hour_text(each.latest_us)
+            click.echo(
+                f"The samples of {series} lie in the hours from {first} to {last}.", err=True
+            )

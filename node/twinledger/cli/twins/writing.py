@@ -25,7 +25,7 @@ from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.twins.model_values import as_meant, fitted_to_model
+from twinledger.cli.twins.model_values import as_meant, fitted_to_model, warn_of_digits
 from twinledger.client import (
     DoesNotFit,
     Ledger,
@@ -54,7 +54,7 @@ _OBSERVED = click.option(
     "--observed-at",
     callback=time_of,
     metavar="TIME",
-    help="When the device observed it: a time like 2027-03-01T08:00Z, or microseconds since 1970.",
+    help="When the device observed it: a time like 2026-03-01T08:00Z, or microseconds since 1970.",
 )
 
 
@@ -171,6 +171,7 @@ def _creation(typed: Mapping[str, Any]) -> Operation:
 async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
+    await warn_of_digits(ledger, typed)
     if typed["model"].startswith(CHECKED_PREFIX):
         typed = await fitted_to_model(ledger, typed, strict=True)
     # A mistake should leave no empty twin behind.
@@ -223,7 +224,8 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """Changes properties of a twin, all or none.
 
-    Deletions come first, then values, increments, and desired values.
+    Deletions come first, then values, increments, and desired values. A PATH may name an object
+    (site) or one of its fields (site/floor), however the object was written.
 
     With --for the values are private: only the readers' nodes get them, and they can be erased. A
     property that is private stays so without --for.
@@ -281,6 +283,7 @@ async def _staged(
     }
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
+    await warn_of_digits(ledger, typed)
     # The ledger cannot check a private value, so a mistake must be caught here.
     hidden = await fitted_to_model(ledger, {**typed, **private}, strict=True)
     plain = [_update(await fitted_to_model(ledger, {**typed, **public}))] if is_mixed else []
@@ -360,6 +363,7 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         if any(typed[name] for name in _VALUED):
             require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
+        await warn_of_digits(ledger, typed)
         meant = await fitted_to_model(ledger, typed)
         return await ledger.twins.migrate(
             typed["twin_id"],

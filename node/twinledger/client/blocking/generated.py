@@ -443,6 +443,7 @@ class SyncTwins:
         prefix: str = "",
         owner: str = "",
         model: str = "",
+        subtypes: bool = False,
         only_active: bool = False,
         after: str = "",
     ) -> Iterator[Twin]:
@@ -452,7 +453,12 @@ class SyncTwins:
         """
         return self._thread.iterate(
             self._async.list(
-                prefix=prefix, owner=owner, model=model, only_active=only_active, after=after
+                prefix=prefix,
+                owner=owner,
+                model=model,
+                subtypes=subtypes,
+                only_active=only_active,
+                after=after,
             )
         )
 
@@ -462,6 +468,7 @@ class SyncTwins:
         prefix: str = "",
         owner: str = "",
         model: str = "",
+        subtypes: bool = False,
         only_active: bool = False,
         after: str = "",
     ) -> Iterator[TwinSummary]:
@@ -471,7 +478,12 @@ class SyncTwins:
         """
         return self._thread.iterate(
             self._async.summaries(
-                prefix=prefix, owner=owner, model=model, only_active=only_active, after=after
+                prefix=prefix,
+                owner=owner,
+                model=model,
+                subtypes=subtypes,
+                only_active=only_active,
+                after=after,
             )
         )
 

@@ -15,7 +15,7 @@ from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
-from twinledger.client.warning import from_this_line
+from twinledger.client.warning import LedgerWarning, from_this_line
 
 Result = TypeVar("Result")
 Item = TypeVar("Item")
@@ -140,7 +140,11 @@ class LoopThread:
         self.run(pipeline.__aenter__())
         try:
             while chunk := next_chunk(room):
-                outcomes, room = self.run(_exchange(pipeline, chunk))
+                try:
+                    outcomes, room = self.run(_exchange(pipeline, chunk))
+                except LedgerWarning as warning:  # the program makes warnings errors
+                    failure = warning
+                    break
                 yield from outcomes
             while outcomes := self.run(_rest(pipeline)):
                 yield from outcomes
@@ -168,18 +172,17 @@ async def _exchange(
     pipeline: Pipeline, chunk: list[SignedTransaction]
 ) -> tuple[list[TransactionResult], int]:
     """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
-    for each in chunk:
-        await pipeline.warn_before(each)
+    await pipeline.warn_before(chunk)
     pipeline.add(chunk)
     outcomes = pipeline.take_ready()
     while not pipeline.room:
         outcomes += await pipeline.take()
-    return pipeline.warn_after(outcomes), pipeline.room
+    return await pipeline.finished(outcomes), pipeline.room
 
 
 async def _rest(pipeline: Pipeline) -> list[TransactionResult]:
     pipeline.end()
-    return pipeline.warn_after(await pipeline.take())
+    return await pipeline.finished(await pipeline.take())
 
 
 class BlockingConnector(Generic[Item, Result]):

@@ -26,7 +26,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.catalogue.steps import Step, fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
@@ -80,6 +80,8 @@ TLS_MISCONFIGURED: Final = frozenset(
     }
 )
 """No connection was made, and none will be until a configuration changes."""
+
+_NAMED_MODEL: Final = re.compile(r"in (dtmi:[\w:]+(?:;[0-9.]+)?), ", re.ASCII)
 
 RETRYABLE: Final = REFUSED_FOR_NOW | NO_ANSWER
 
@@ -153,6 +155,12 @@ class Rejected(NoEffect):
     def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
         super().__init__(code, detail)
         self.receipt = receipt
+
+    @property
+    def next_step(self) -> str:
+        """The advice, with the model that the detail names in its command."""
+        named = _NAMED_MODEL.match(self.detail)
+        return fill_in(super().next_step, model=named and named[1])
 
 
 class RuleLacksRight(Rejected):

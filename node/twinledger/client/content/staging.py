@@ -32,6 +32,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.guards import check_positions
 from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.files import durable
 from twinledger.ledger import canonical, names, values
@@ -166,7 +167,8 @@ def value_sources(changes: Sequence[Change], limits: Limits) -> list[Source]:
     sources = []
     for change in changes:
         path = content_path(path_of(change), limits.max_path_depth)
-        raw = canonical.encode(values.from_wire(change.set, limits))
+        check_positions(value := values.from_wire(change.set, limits))
+        raw = canonical.encode(value)
         if len(raw) > VALUE_BYTES_MAX:
             detail = f"{path} is too large for a private value; attach it as a file"
             raise LedgerError(Code.BAD_CONTENT, detail)

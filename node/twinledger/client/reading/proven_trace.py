@@ -58,7 +58,10 @@ def walk(
         if not level:
             break
     return Trace(
-        tuple(TracedTwin(twin_id, twins[twin_id].model, d) for twin_id, d in depths.items()),
+        tuple(
+            TracedTwin(each, twins[each].model, d, twins[each].retired)
+            for each, d in depths.items()
+        ),
         tuple(e for e in followed if e.source_id in depths and e.target_id in depths),
         hint.truncated or height < hint.height,
         height,

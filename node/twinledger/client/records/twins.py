@@ -379,11 +379,15 @@ def updates_of_block(
 
 @dataclass(frozen=True, slots=True)
 class TracedTwin:
-    """A twin that a trace reached, with its shortest distance from the start."""
+    """A twin that a trace reached, with its shortest distance from the start.
+
+    A trace passes through twins that are `retired`.
+    """
 
     id: str
     model: str
     depth: int
+    retired: bool = False
 
     if not TYPE_CHECKING:
         __getattr__ = _explain_missing
@@ -419,7 +423,7 @@ class Trace:
     def from_message(cls, message: twin_service_pb2.TraceResponse) -> "Trace":
         """Converts the protobuf message."""
         return cls(
-            tuple(TracedTwin(each.twin_id, each.model, each.depth) for each in message.twins),
+            tuple(TracedTwin(t.twin_id, t.model, t.depth, t.retired) for t in message.twins),
             tuple(
                 TracedRelationship(each.source_id, each.name, each.target_id)
                 for each in message.relationships

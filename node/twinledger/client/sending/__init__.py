@@ -8,8 +8,8 @@ for each transaction would double the load of a ledger that is overloaded alread
 refusal asks, probes a late node with one transaction, and moves to the next node as a whole. That
 also lets it end an endless source when no node lets the client in.
 
-Read in this order: ``transactions`` (a signed transaction and its deliveries), ``signing`` (alone
-or in groups), ``disclosure`` (which node may get it), ``sender`` (one for each call), ``window``
-and ``pipeline`` (many for one call), ``packing`` (many operations into few transactions),
-``recording`` (samples, in order) and ``batcher`` (the same in the background).
+Read in this order: ``transactions`` (a signed transaction and its deliveries), ``guards`` (what is
+never signed), ``signing`` (alone or in groups), ``disclosure`` (which node may get it), ``sender``
+(one for each call), ``window`` and ``pipeline`` (many for one call), ``packing`` (many operations
+into few transactions), ``recording`` (samples, in order) and ``batcher`` (in the background).
 """

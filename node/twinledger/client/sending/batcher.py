@@ -19,6 +19,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.recording import Recorder, Unrecorded
 from twinledger.client.sending.sender import Sender
+from twinledger.client.warning import LedgerWarning
 from twinledger.client.wire import Value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
@@ -176,6 +177,8 @@ class Batcher:
             self._stopped = LedgerError(Code.BAD_REQUEST, "the batcher's last flush was cancelled")
         elif isinstance(error, LedgerError):
             self._stopped = error
+        elif isinstance(error, LedgerWarning):  # the program makes warnings errors
+            self._stopped = LedgerError(Code.BAD_REQUEST, str(error))
         else:
             self._stopped = LedgerError(Code.INTERNAL, repr(error))
             self._stopped.__cause__ = error

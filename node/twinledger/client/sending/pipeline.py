@@ -17,6 +17,7 @@ from collections.abc import (
     Iterable,
     Sequence,
 )
+from dataclasses import replace
 from functools import partial
 from typing import Annotated, Final, Self, TypeAlias
 
@@ -27,10 +28,16 @@ from twinledger.client.connection.failures import RETRYABLE, Rejected, cancel_an
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import status_in
+from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
-from twinledger.client.sending.sender import RuleWarnings, Sender, receipt_of, status_of
+from twinledger.client.sending.sender import RuleWarnings, Sender, Writing, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, sign_together
-from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
+from twinledger.client.sending.transactions import (
+    SignedTransaction,
+    TransactionInput,
+    read_body,
+    unsent_operations,
+)
 from twinledger.client.sending.window import Item, TransactionResult, Window
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
@@ -49,6 +56,8 @@ _NODE_UNAVAILABLE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LO
 
 _PROVEN_AT_ONCE: Final = 8
 """How many receipts are proven concurrently, each with its own call."""
+
+_AMENDED_AT_ONCE: Final = 32
 
 _ASKED_AT_ONCE: Final = 512
 """How many transactions share one question for private paths."""
@@ -69,16 +78,21 @@ class Pipeline:
         wait: Wait,
         timeout_seconds: float | None,
         rule_warnings: RuleWarnings | None = None,
+        writer: Writing | None = None,
     ) -> None:
         """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
         self._session = session
         self._sender = Sender(session)
         self._sender.rule_warnings = rule_warnings
+        self._writer = writer
+        self._drafted: set[bytes] = set()
+        """The ids of the transactions from `draft`. Only they may be signed in another form."""
         self._prove_receipt = prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
+        self._amending = asyncio.Semaphore(_AMENDED_AT_ONCE)
         self._wait = wait
         self._wait_for = wait.to_message()
         self._timeout_seconds = session.seconds(timeout_seconds)
@@ -115,19 +129,59 @@ class Pipeline:
     @checked
     def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
         """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
-        return self._sender.draft_of(item)
+        draft = self._sender.draft_of(item)
+        if isinstance(draft, Draft):
+            self._drafted.add(draft.id)
+        return draft
 
-    async def warn_before(self, item: TransactionInput) -> None:
-        """Warns of the rules that an item would end, pass by or keep from working."""
+    async def warn_before(self, items: Sequence[TransactionInput]) -> None:
+        """Warns of the traps of items that are about to be added. They share their reads."""
         if lookout := self._sender.rule_warnings:
-            await lookout.before_item(item, self._timeout_seconds, pipelined=True)
+            for item in items:
+                await lookout.before_item(item, self._timeout_seconds, pipelined=True)
+        if self._writer:
+            operations = [each for item in items for each in unsent_operations(item)]
+            await self._writer.warn_of(operations, self._timeout_seconds)
 
-    def warn_after(self, results: list[TransactionResult]) -> list[TransactionResult]:
-        """Warns of the rules that failed after some transactions, and returns their results."""
+    async def finished(self, results: list[TransactionResult]) -> list[TransactionResult]:
+        """Sends again what needs another form, warns of failed rules, and returns the results."""
+        failed = [each for each in results if each.error]
+        if failed:
+            again = {
+                each.position: each for each in await asyncio.gather(*map(self._amend, failed))
+            }
+            results = [again.get(each.position, each) for each in results]
         for each in results:
             if each.status and each.status.receipt:
                 self._sender.warn_after(each.status.receipt)
         return results
+
+    async def _amend(self, result: TransactionResult) -> TransactionResult:
+        is_own = result.transaction.id in self._drafted
+        self._drafted.discard(result.transaction.id)
+        if self._writer is None:
+            return result
+        operations, seconds = read_body(result.transaction).operations, self._timeout_seconds
+        self._writer.forget(operations)
+        if not is_own or not isinstance(rejection := result.error, Rejected):
+            return result
+
+        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
+            nonlocal result
+            result = replace(result, transaction=self._sender.draft(sent).signed())
+            return await self._sender.submit(
+                result.transaction, self._wait, seconds, prove_receipt=self._prove_receipt
+            )
+
+        try:
+            async with self._amending:
+                status = await self._writer.send_again(operations, attempt, seconds, rejection)
+        except Rejected as error:
+            status = TransactionStatus(result.transaction.id, Stage.REJECTED, error.receipt)
+            return replace(result, status=status, error=error)
+        except LedgerError as error:
+            return replace(result, status=None, error=error)
+        return replace(result, status=status, error=None)
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
@@ -163,6 +217,7 @@ class Pipeline:
     def take_ready(self) -> list[TransactionResult]:
         """Returns the results that are ready, without waiting."""
         results = self._window.take()
+        self._drafted.difference_update(each.transaction.id for each in results if not each.error)
         self._changed.set()
         return results
 
@@ -408,14 +463,14 @@ async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[Transac
         feeder = _Feeder(pipeline, items)
         try:
             while results := await pipeline.take():
-                for result in pipeline.warn_after(results):
+                for result in await pipeline.finished(results):
                     yield result
             if feeder.signing_error is not None:
                 raise feeder.signing_error
             await feeder.task
         finally:
             # Its error has been raised above, or the caller has gone away.
-            await cancel_and_wait(feeder.task)
+            await cancel_and_wait(*filter(None, (feeder.task, feeder.adding)))
 
 
 class _Feeder:
@@ -423,35 +478,42 @@ class _Feeder:
 
     def __init__(self, pipeline: Pipeline, items: Items) -> None:
         self._pipeline = pipeline
-        self._waiting: list[Draft | SignedTransaction] = []
+        self._waiting: list[tuple[TransactionInput, Draft | SignedTransaction]] = []
         self._room = 0
         self.signing_error: Exception | None = None
+        self.adding: asyncio.Task[None] | None = None
+        """Adds the waiting items as soon as `task` pauses. It pauses itself only to read."""
         self.task = asyncio.create_task(self._read(items))
-        # This runs after `_add_waiting`, which was scheduled before the task ended.
         self.task.add_done_callback(lambda _: pipeline.end())
 
     async def _read(self, items: Items) -> None:
-        if isinstance(items, AsyncIterable):
-            async for item in items:
-                await self._take(item)
-        else:
-            for item in items:
-                await self._take(item)
+        try:
+            if isinstance(items, AsyncIterable):
+                async for item in items:
+                    await self._take(item)
+            else:
+                for item in items:
+                    await self._take(item)
+        finally:
+            if self.adding:
+                await self.adding
 
     async def _take(self, item: TransactionInput) -> None:
-        await self._pipeline.warn_before(item)
         if not self._waiting:
+            if self.adding:
+                await self.adding
             await self._pipeline.wait_room()
             self._room = min(self._pipeline.room, TRANSACTIONS_MAX)
-            asyncio.get_running_loop().call_soon(self._add_waiting)
-        self._waiting.append(self._pipeline.draft(item))
+            self.adding = asyncio.create_task(self._add_waiting())
+        self._waiting.append((item, self._pipeline.draft(item)))
         if len(self._waiting) == self._room:
             await asyncio.sleep(0)
 
-    def _add_waiting(self) -> None:
+    async def _add_waiting(self) -> None:
         waiting, self._waiting = self._waiting, []
         try:
-            self._pipeline.add(sign_together(waiting))
-        except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
+            await self._pipeline.warn_before([item for item, _ in waiting])
+            self._pipeline.add(sign_together([draft for _, draft in waiting]))
+        except Exception as error:  # noqa: BLE001 - a key may fail, or a warning be an error
             self.signing_error = error
             self.task.cancel()

@@ -10,7 +10,7 @@ import math
 from collections import Counter, deque
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby, repeat
+from itertools import chain, groupby, repeat
 from typing import Final, NamedTuple
 
 from twinledger.client.connection.failures import RETRYABLE, Expired, Rejected
@@ -18,6 +18,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples, batch_message, check_not_ahead, cut_into_batches
+from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
@@ -131,11 +132,12 @@ class Recorder:
         names.path(series, self._session.limits.max_path_depth)
 
     def check_samples(self, series: str, latest_us: int, values: Iterable[PropertyValue]) -> None:
-        """Raises BAD_SAMPLE_TIME or VALUE_TOO_DEEP for samples that this ledger does not accept."""
+        """Raises BAD_SAMPLE_TIME, VALUE_TOO_DEEP or BAD_VALUE for samples that must not be sent."""
         check_not_ahead(series, latest_us, self._session.time.now_us)
         for value in values:
             if type(value) in (list, dict):
                 from_wire(to_message(value), self._session.limits)
+                check_positions(value)
 
     def check(self, twin_id: str, samples: Mapping[str, Samples]) -> None:
         """Checks the names and samples of several series."""
@@ -162,10 +164,16 @@ class Recorder:
             self.enqueue_readings(twin_id, samples)
         else:
             self.enqueue({twin_id: samples})
+        await self._warn()
         try:
             return await self.send()
         except LedgerError as error:
             raise self.give_up(error) from error
+
+    async def _warn(self) -> None:
+        """Warns of the whole queue's repeated times, before any of it is signed."""
+        if writer := self._sender.writer:
+            await writer.warn_of(operations_of(chain(*self._queue)), self._timeout_seconds)
 
     async def send(self) -> list[TransactionReceipt]:
         """Sends the queue until it is empty or a transaction fails, and raises that error."""
@@ -179,6 +187,7 @@ class Recorder:
     async def send_around_rejections(self) -> None:
         """Sends like `send`, but halves a rejected transaction until the cause is left alone."""
         search = CauseSearch()
+        await self._warn()
         while self._queue:
             try:
                 await self.send()
@@ -201,7 +210,11 @@ class Recorder:
         return batches[: len(batches) // 2], batches[len(batches) // 2 :]
 
     async def _commit(self, batches: list[_Batch]) -> TransactionReceipt:
-        operations = operations_of(batches)
+        if writer := self._sender.writer:
+            return await writer.send(operations_of(batches), self._attempt, self._timeout_seconds)
+        return await self._attempt(operations_of(batches))
+
+    async def _attempt(self, operations: Sequence[Operation]) -> TransactionReceipt:
         while True:
             self._in_flight = transaction = await self._sender.sign(
                 operations, (), self._timeout_seconds
@@ -235,6 +248,8 @@ class Recorder:
             uncertain = _unrecorded(self._queue.popleft(), reason)
         unsent = _unrecorded([batch for batches in self._queue for batch in batches], reason)
         error = RecordingError(reason, [*self._rejected, *unsent, *more], uncertain, transaction)
+        if writer := self._sender.writer:
+            writer.forget(operations_of(chain(*self._queue)))
         self._queue.clear()
         self._in_flight, self._rejected = None, []
         return error

@@ -3,10 +3,10 @@
 import asyncio
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeAlias, TypeVar
 
 from twinledger.client.connection.attempts import Begun, Deadline
 from twinledger.client.connection.failures import Expired, NotAccepted, Rejected, RuleLacksRight
@@ -23,6 +23,7 @@ from twinledger.client.records.receipts import (
 )
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.sending.disclosure import Disclosure
+from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
 from twinledger.credentials.identity import Identity
@@ -31,6 +32,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.twins.rules.deciding import UNREADABLE
 from twinledger.v1 import ledger_service_pb2
+
+Result = TypeVar("Result")
+Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
+"""Submits or simulates the operations of one transaction."""
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
@@ -56,6 +61,33 @@ class RuleWarnings(Protocol):
         """Warns of the rules that failed after a transaction."""
 
 
+class Writing(Protocol):
+    """The part of `writing.writer` that this folder calls; it reads too."""
+
+    async def warn_of(
+        self, operations: Sequence[Operation], seconds: float | None, /, *, dry_run: bool = False
+    ) -> None:
+        """Warns of late and repeated values, and of labels that look like registered models."""
+
+    def forget(self, operations: Iterable[Operation], /) -> None:
+        """Notes that operations were not written after all."""
+
+    async def send(
+        self, operations: Sequence[Operation], attempt: Attempt[Result], seconds: float | None, /
+    ) -> Result:
+        """Attempts a transaction, and again in another form if the ledger needs that."""
+
+    async def send_again(
+        self,
+        operations: Sequence[Operation],
+        attempt: Attempt[Result],
+        seconds: float | None,
+        rejection: Rejected,
+        /,
+    ) -> Result:
+        """Continues `send` after a first attempt that the caller has made."""
+
+
 class Sender:
     """Signs and submits the transactions of one session.
 
@@ -64,6 +96,7 @@ class Sender:
         co_signers: Identities that sign every transaction after its authors.
         around_submit: Entered for each single submission, so that a program can account for them.
         rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
+        writer: Sees those of `write`; None if they are sent only as they are.
     """
 
     def __init__(self, session: Session) -> None:
@@ -74,6 +107,7 @@ class Sender:
         self.around_submit: Callable[[SignedTransaction], AbstractContextManager[object]]
         self.around_submit = nullcontext
         self.rule_warnings: RuleWarnings | None = None
+        self.writer: Writing | None = None
 
     def draft(
         self,
@@ -86,6 +120,7 @@ class Sender:
             authors = (self._session.identity,)
         if self.co_signers:
             authors = (*authors, *self.co_signers)
+        check_operations(operations, self._session.time.now_us)
         expires_at_us = self._session.time.expiry_us(lifetime_seconds)
         return Draft(self._session.chain_id, authors, operations, expires_at_us)
 
@@ -288,6 +323,20 @@ class Sender:
             receipt_of(status)
         return status
 
+    async def write(
+        self,
+        operations: Sequence[Operation],
+        attempt: Attempt[Result],
+        timeout_seconds: float | None,
+        *,
+        dry_run: bool = False,
+    ) -> Result:
+        """Warns of a transaction's traps, and attempts it in the form that the ledger needs."""
+        if self.writer is None:
+            return await attempt(operations)
+        await self.writer.warn_of(operations, timeout_seconds, dry_run=dry_run)
+        return await self.writer.send(operations, attempt, timeout_seconds)
+
     async def commit(
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
     ) -> TransactionReceipt:
@@ -301,9 +350,12 @@ class Sender:
         authors: Sequence[Identity] = (),
     ) -> TransactionReceipt:
         """Does the same for operations that succeed or fail together."""
-        transaction = await self.sign(operations, authors, timeout_seconds)
-        status = await self.submit(transaction, timeout_seconds=timeout_seconds)
-        return self.warn_after(receipt_of(status))
+
+        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
+            transaction = await self.sign(sent, authors, timeout_seconds)
+            return await self.submit(transaction, timeout_seconds=timeout_seconds)
+
+        return self.warn_after(receipt_of(await self.write(operations, attempt, timeout_seconds)))
 
     async def simulate(
         self,
@@ -317,6 +369,16 @@ class Sender:
             Rejected: it would have no effect.
             LedgerError: it would be refused, or this identity may not simulate it.
         """
+        check_operations(operations, self._session.time.now_us)
+        attempt = partial(self._simulate, timeout_seconds=timeout_seconds, co_authors=co_authors)
+        return await self.write(operations, attempt, timeout_seconds, dry_run=True)
+
+    async def _simulate(
+        self,
+        operations: Sequence[Operation],
+        timeout_seconds: float | None,
+        co_authors: Sequence[str],
+    ) -> Simulation:
         request = ledger_service_pb2.SimulateRequest(
             operations=[each.SerializeToString() for each in operations],
             co_authors=[*co_authors, *(each.name for each in self.co_signers)],

@@ -216,8 +216,10 @@ class Intake:
                 newest = taken[-1]
                 self._clocks.note((newest.twin, newest.name), stated_microseconds(newest.time))
         self.counts["unreadable" if errors else "stored" if items else "empty"] += 1
-        if looks_like_code(message.payload) and any(
-            not (each.text or each.numeric or each.value_at) for each, _ in mappings
+        if any(
+            looks_like_code(message.payload, is_property=not each.series)
+            for each, _ in mappings
+            if not (each.text or each.numeric or each.value_at)
         ):
             errors.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(message.payload.decode())))
         self._note_problems(message, errors)

@@ -27,6 +27,7 @@ _NOT_FINITE: Final = re.compile(
 )
 _NUMBER: Final = re.compile(rf"{_STRING}|(-?[0-9][0-9.eE+-]*)", re.DOTALL)
 _CODE: Final = re.compile(rb"\s*(?:0[0-9]+|[0-9]+[eE][0-9]+|[0-9]+(?:_[0-9]+)+)\s*")
+_VERSION: Final = re.compile(rb"\s*[0-9]+\.[0-9]+0\s*")
 _SPARKPLUG: Final = re.compile(r"spBv1\.0/(?!STATE/)")
 
 
@@ -66,9 +67,12 @@ def content_of(payload: bytes, *, as_text: bool = False) -> Any:
         return text
 
 
-def looks_like_code(payload: bytes) -> bool:
-    """Returns whether a payload is read as a number though it may be none: 0071, or 4E21."""
-    return _CODE.fullmatch(payload) is not None
+def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
+    """Returns whether a payload is read as a number though it may be none: 0071, or 4E21.
+
+    For a property, so may 1.10. Sensors pad their samples like that all the time.
+    """
+    return bool(_CODE.fullmatch(payload) or (is_property and _VERSION.fullmatch(payload)))
 
 
 def sparkplug_error(topic: str) -> LedgerError | None:

@@ -1,6 +1,7 @@
 """The route that passes a signed transaction to the node. The mirror holds no visitor's key."""
 
 import asyncio
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
@@ -11,19 +12,25 @@ from fastapi import APIRouter, Query, Response
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.ledger import Ledger, relay_only
+from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.sending.guards import check_operations, lead_warnings
 from twinledger.client.sending.sender import rejected
 from twinledger.client.sending.transactions import (
     Deliveries,
     SignedTransaction,
     check_size,
 )
+from twinledger.client.wire import check_stated_times
+from twinledger.client.writing.labels import labels_of
+from twinledger.client.writing.times import stated_times
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
+from twinledger.mirror.api import write_warnings
 from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
 from twinledger.mirror.api.asking import Asker, read_body
 from twinledger.mirror.api.schemas import schema_of
@@ -52,13 +59,20 @@ class Rejection(ErrorBody):
     receipt: TransactionReceipt
 
 
+@dataclass(frozen=True)
+class Submission(TransactionStatus):
+    """A posted transaction's stage. `warnings` say why it may not do what was meant."""
+
+    warnings: tuple[str, ...] = ()
+
+
 def _description() -> dict[str, Any]:
     def answer(description: str, kind: Any) -> dict[str, Any]:
         return {"description": description, "content": {JSON: {"schema": schema_of(kind)}}}
 
-    described = describe(TransactionStatus)
+    described = describe(Submission)
     described["responses"] |= {
-        HTTPStatus.ACCEPTED.value: answer("The node has accepted it.", TransactionStatus),
+        HTTPStatus.ACCEPTED.value: answer("The node has accepted it.", Submission),
         HTTPStatus.CONFLICT.value: answer(
             "It had no effect. It has a `receipt` if it is in a block.", Rejection | ErrorBody
         ),
@@ -95,7 +109,10 @@ async def post_transaction(
     reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
     with await mirror.submissions.take(asker.identity, rate):
         media_type, content = await read_body(asker.request, _BODY_BYTES_MAX)
-        transaction, author = await asyncio.to_thread(_parse, media_type, content)
+        transaction, author, operations = await asyncio.to_thread(_parse, media_type, content)
+        await _guard(mirror.follower.ledger, transaction, operations)
+        warnings, height = await _warnings(asker, operations)
+        warnings += tuple(lead_warnings(operations, mirror.follower.ledger.now_us))
         try:
             status = await _send(mirror.follower.ledger, transaction, wait)
         except KeptOut as error:  # it is in no block, so it has no receipt
@@ -110,17 +127,49 @@ async def post_transaction(
             # It is about the transaction's author. With 401 a browser would ask for a password.
             return await json_answer(body_of(error), HTTPStatus.FORBIDDEN)
     if status.receipt is None:
-        return await json_answer(status, HTTPStatus.ACCEPTED)
+        return await json_answer(
+            Submission(transaction.id, status.stage, None, warnings), HTTPStatus.ACCEPTED
+        )
     if wait is Wait.CERTIFIED:
         with suppress(TimeoutError):  # it took effect all the same, and the answer must say so
             await asyncio.wait_for(
                 mirror.follower.wait_beyond(status.receipt.height - 1), _FOLLOWING_S
             )
-    return await json_answer(replace(status, receipt=_disclosed(status.receipt, reader, author)))
+    if status.receipt.height <= height:  # it was posted before, and has been compared with itself
+        warnings = ()
+    receipt = _disclosed(status.receipt, reader, author)
+    return await json_answer(Submission(transaction.id, status.stage, receipt, warnings))
 
 
-def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
-    """Returns a transaction and its first author. The node is not bothered with a forged one."""
+async def _guard(
+    ledger: Ledger, transaction: SignedTransaction, operations: Sequence[Operation]
+) -> None:
+    """Refuses what the SDK would not sign, unless a node has it: that must get its receipt."""
+
+    def check() -> None:
+        for each in operations:
+            check_stated_times(each)
+        check_operations(operations, ledger.now_us)
+
+    try:
+        await asyncio.to_thread(check)
+    except LedgerError:
+        status = await ledger.transaction(transaction.id, timeout_seconds=WAITING_S)
+        if status.stage is Stage.UNKNOWN:
+            raise
+
+
+async def _warnings(asker: Asker, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
+    if not await asyncio.to_thread(lambda: bool(labels_of(operations) or stated_times(operations))):
+        return (), 0
+    try:
+        return await asker.ask(write_warnings.of_operations, operations)
+    except LedgerError as error:  # a busy database must not stop a write
+        return (f"It was not compared with the recorded values: {error.summary}",), 0
+
+
+def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequence[Operation]]:
+    """Returns a transaction, its first author and its operations. No node gets a forged one."""
     if media_type == JSON:
         content = json_form.parse(raw.decode(errors="replace"))
         if isinstance(content, list) or (isinstance(content, dict) and "operation" in content):
@@ -135,9 +184,8 @@ def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
         raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "no transaction may have so many")
     author, *_ = signed_transactions.check(signed)
     # Without earlier deliveries: a refusal is the answer to this request, whatever others sent.
-    return SignedTransaction(
-        transaction_id(signed.body), raw, body.expires_at_us, Deliveries()
-    ), author
+    parsed = SignedTransaction(transaction_id(signed.body), raw, body.expires_at_us, Deliveries())
+    return parsed, author, body.operations
 
 
 async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:

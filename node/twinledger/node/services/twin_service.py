@@ -428,4 +428,4 @@ def _outgoing(state: ChainReader, twin_id: str) -> Iterable[tuple[str, str]]:
 
 def _traced_twin(state: ChainReader, twin_id: str, depth: int) -> pb.TracedTwin:
     twin = load_twin(state, TwinId(twin_id))
-    return pb.TracedTwin(twin_id=twin_id, model=twin.model, depth=depth)
+    return pb.TracedTwin(twin_id=twin_id, model=twin.model, depth=depth, retired=twin.retired)

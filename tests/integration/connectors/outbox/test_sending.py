@@ -32,7 +32,7 @@ def test_samples_keep_their_order_when_the_clock_jumps_back_and_repeats_are_drop
             await outbox.flush()
             assert await values(ledger, twin) == [5, 6, 1, 2, 50]
             assert (outbox.status().recorded, outbox.status().repeats) == (5, 2)
-            assert plant.problems == []
+            assert [each.code for each in plant.problems] == [Code.TIME_DOUBTFUL]
 
     asyncio.run(run())
 

@@ -33,6 +33,27 @@ def test_a_certified_transaction_can_be_read_at_once_and_takes_effect_once(rig: 
     assert (again.status_code, again.json()["receipt"]) == (200, first["receipt"])
 
 
+def test_late_and_repeated_values_warn_only_those_who_may_read_the_earlier_ones(rig: Rig):
+    blind, time_us = rig.admit("s-unseeing"), 1_700_000_000 * 10**6
+    sample = op.record("s-twice", {"flow": [(time_us, 1)]})
+    creation = op.create_twin("s-twice", set={"n": 1})
+    first = rig.ledger.sign(creation, sample, *restricted("s-twice", blind, "reported/other"))
+    for _ in range(2):
+        assert post(rig, first.raw, wait="certified").json()["warnings"] == []
+    for earlier_us, (name, count) in enumerate([(blind, 0), (None, 2)]):
+        late = op.update_twin("s-twice", set={"n": 2}, observed_at=time_us - earlier_us)
+        assert len(post(rig, rig.ledger.sign(late, sample).raw, name).json()["warnings"]) == count
+
+
+def test_what_the_sdk_would_not_sign_is_refused_unless_it_is_in_a_block(rig: Rig):
+    creation = op.create_twin("s-seconds")
+    for time_us, code in ((10**18, "BAD_SAMPLE_TIME"), (1_700_000_000, "BAD_REQUEST")):
+        creation.create_twin.observed_at_us = time_us
+        assert post(rig, rig.node.transaction(creation)).json()["code"] == code
+    rig.ledger.send(signed := rig.ledger.sign(creation))
+    assert post(rig, signed.raw).status_code == 200
+
+
 def test_without_waiting_the_answer_says_only_that_the_node_has_it(rig: Rig):
     answer = post(rig, rig.ledger.sign(op.create_twin("s-none")).raw, wait="none")
     assert (answer.status_code, answer.json()["stage"]) == (202, "PENDING")

@@ -19,6 +19,7 @@ from twinledger.client import (
     Code,
     Identity,
     LedgerError,
+    LedgerWarning,
     RecordingError,
     Samples,
     TwinUpdate,
@@ -131,7 +132,8 @@ async def test_one_by_one_each_time_has_a_transaction_and_each_series_keeps_its_
     flow = [(EIGHT_US + offset, float(offset)) for offset in (1, 3, 3, 2)]
     level = [(EIGHT_US + offset, float(offset)) for offset in (0, 1, 4)]
     async with connected(node) as ledger:
-        await ledger.twins.record("pump-7", {"flow": flow, "level": level}, one_by_one=True)
+        with pytest.warns(LedgerWarning, match="several samples"):
+            await ledger.twins.record("pump-7", {"flow": flow, "level": level}, one_by_one=True)
     assert [[(each[1], each[3]) for each in samples_in(raw)] for raw in chain.raws] == [
         [("level", 0.0)],
         [("flow", 1.0), ("level", 1.0)],

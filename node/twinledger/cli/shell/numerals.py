@@ -1,0 +1,43 @@
+"""Finds typed values that lose digits when they are read as numbers, such as 1.10 and 0071."""
+
+import json
+import re
+from collections.abc import Iterable
+from decimal import Decimal
+from typing import Final
+
+from twinledger.client.wire import fits_double
+from twinledger.ledger.untrusted import shortened
+
+_CODE: Final = re.compile(r"0\d+(\.\d+)?|\d+[Ee]\d+", re.ASCII)
+"""A number that may be meant as a code, such as 0071 or 4E21."""
+_PADDED: Final = re.compile(r"\d+\.\d+0", re.ASCII)
+_LONG: Final = re.compile(r"[+-]?(?=\d*[.eE])(?=[\d.]{16})\d*\.?\d*([eE][+-]?\d{1,4})?", re.ASCII)
+_ANY_OF_THESE: Final = re.compile(r"\.\d+0\b|\d[Ee]\d|\.\d{8}|\d{8}\.", re.ASCII)
+
+
+def doubtful_numerals(text: str) -> list[str]:
+    """Returns the numbers in JSON that lose digits, as they are written; none if it is no JSON."""
+    numerals: list[str] = []
+    if _ANY_OF_THESE.search(text):  # most texts need no second parsing
+        try:
+            json.loads(text, parse_int=str, parse_float=numerals.append)
+        except (ValueError, RecursionError):
+            return []
+    return [each for each in numerals if loses_digits(each)]
+
+
+def loses_digits(numeral: str, *, is_quantity: bool = False) -> bool:
+    """Returns whether a number differs from what was written. Zeros that pad a quantity do not."""
+    if _CODE.fullmatch(numeral) or (not is_quantity and _PADDED.fullmatch(numeral)):
+        return True
+    return bool(_LONG.fullmatch(numeral)) and not fits_double(Decimal(numeral))
+
+
+def digit_warnings(numerals: Iterable[str], advice: str, *, is_quantity: bool = False) -> list[str]:
+    """Returns a warning for the first numeral that loses digits, if there is one."""
+    for each in numerals:
+        if loses_digits(each, is_quantity=is_quantity):
+            number = int(each) if each.isdecimal() else float(each)
+            return [f"{shortened(each, 60, '...')!r} was read as the number {number!r}. {advice}"]
+    return []

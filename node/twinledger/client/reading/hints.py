@@ -1,0 +1,56 @@
+"""Reads that serve only a warning. They are one node's word, and one that fails stops nothing."""
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Collection
+from contextlib import asynccontextmanager
+from difflib import get_close_matches
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.warning import warn
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.untrusted import printable
+
+_SECONDS_MAX: Final = 10.0
+_NAMED_MAX: Final = 5
+_NAME_LENGTH_MAX: Final = 200
+
+_logger = logging.getLogger(__name__)
+
+
+@asynccontextmanager
+async def best_effort(session: Session, timeout_seconds: float | None) -> AsyncIterator[None]:
+    """Ends a block of reads if one fails, or after a third of a call's time."""
+    try:
+        async with asyncio.timeout(min(session.seconds(timeout_seconds) / 3, _SECONDS_MAX)):
+            yield
+    except (LedgerError, TimeoutError) as error:
+        _logger.info("a warning may be missing, because a read failed: %r", error)
+
+
+def some(names: Collection[str]) -> str:
+    """Returns the first few of the names that a node gave, such that none can pose as advice."""
+    first = [printable(each, _NAME_LENGTH_MAX) for each in sorted(names)[:_NAMED_MAX]]
+    more = f" and {len(names) - len(first):,} more" if len(names) > len(first) else ""
+    return ", ".join(first).replace("`", "'") + more
+
+
+async def warn_if_no_series(session: Session, twin_id: str, series: str) -> None:
+    """Warns if a series that reads as empty does not exist."""
+    async with best_effort(session, None):
+        twin = await PlainReads(session).twin(twin_id, None)
+        names = [each.name for each in twin.series]
+        if series in names:
+            return
+        if series in twin.reported:
+            text = (
+                f"{series} is a property of {twin_id}, not a series: its values are in the history."
+            )
+        else:
+            text = f"{twin_id} has no series {series}; it has {some(names) or 'none'}"
+            text += " that you may read." if twin.partial else "."
+            if len(names) > _NAMED_MAX and (near := get_close_matches(series, names, n=1)):
+                text += f" Did you mean {some(near)}?"
+        warn([printable(text)])

@@ -1,0 +1,63 @@
+"""Lists twins by model. A node compares whole ids, so subtypes and short names are found here."""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.hints import best_effort, some
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.twin_requests import matches
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import TwinSummary
+from twinledger.client.warning import warn
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.twins.models.family import abbreviated_by, family
+from twinledger.v1.consortium_service_pb2 import ListModelsRequest
+from twinledger.v1.twin_service_pb2 import ListTwinsRequest
+
+
+async def model_parents(reads: Reads) -> dict[str, list[str]]:
+    """Returns the models that each registered model extends directly."""
+    async with aclosing(reads.model_list(ListModelsRequest(page_size=PAGE_SIZE))) as records:
+        return {each.model.id: [*each.model.extends] async for each in records}
+
+
+class Listing:
+    """One list of twins: with those of its model's family, or with a warning of them."""
+
+    def __init__(
+        self, session: Session, reads: Reads, request: ListTwinsRequest, *, subtypes: bool
+    ) -> None:
+        self._session = session
+        self._reads = reads
+        self._request = request
+        self._subtypes = subtypes
+        self._family: frozenset[str] = frozenset()
+        """The models to keep, if the node is asked for all."""
+
+    def matches(self, twin: TwinSummary) -> bool:
+        """Returns whether a twin passes the filters, once `summaries` has begun."""
+        return matches(twin, self._request) and (not self._family or twin.model in self._family)
+
+    async def summaries(self) -> AsyncGenerator[TwinSummary, None]:
+        """Yields the twins in the order of their ids."""
+        name = self._request.model
+        if name and not self._subtypes:
+            async with best_effort(self._session, None):
+                warn(_left_out(name, await model_parents(PlainReads(self._session))))
+        elif name and len(members := family(name, await model_parents(self._reads))) > 1:
+            self._family, self._request.model = members, ""
+        async with aclosing(self._reads.summaries(self._request)) as twins:
+            async for twin in twins:
+                if not self._family or twin.model in self._family:
+                    yield twin
+
+
+def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:
+    if not (others := family(name, parents) - {name}):
+        return []
+    if abbreviated_by(name, parents):
+        text = f"{name} is a free label here, so this list leaves out twins of {some(others)}"
+    else:
+        text = f"This list leaves out subtypes and later versions of {name}: {some(others)}"
+    return [f"{text}. Add --subtypes (subtypes=True) to include them."]

@@ -1,0 +1,143 @@
+"""Expresses changes of an object in the form in which a twin stores it. It is pure.
+
+An object is stored whole (``site``) or by fields (``site/town``), and the ledger accepts only
+changes of that form. Changing a field keeps the object whole; replacing an object makes it whole.
+"""
+
+from collections.abc import Iterable, Sequence
+from copy import deepcopy
+from typing import Any, TypeAlias
+
+from twinledger.client import operations
+from twinledger.client.operations import Change, Operation
+from twinledger.client.records.twins import ChangedProperty, Twin
+from twinledger.client.wire import PropertyValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.twins import numbers
+from twinledger.twins.records import Action
+
+_Stored: TypeAlias = dict[str, PropertyValue]
+
+
+def changed_twin(operation: Operation) -> str:
+    """Returns the id of the twin that an operation changes; empty if there is none."""
+    message = _message(operation)
+    return str(getattr(message, "twin_id", "") or getattr(message, "source_id", ""))
+
+
+def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> list[Operation]:
+    """Returns a transaction with the same meaning, for the public properties that a twin has.
+
+    If that takes other changes, it expects the twin's version, so no concurrent write is lost.
+    `twin` is None if the transaction creates it.
+
+    Raises:
+        LedgerError: PROPERTY_IS_PRIVATE if a field of an object to delete is private; the errors of
+            a change that the object does not allow, as the ledger would name them.
+    """
+    stored: dict[Section, _Stored] = {section: {} for section in Section}
+    for held in twin.properties if twin else ():
+        stored[held.section][held.path] = held.value
+    result = [deepcopy(each) if changed_twin(each) == twin_id else each for each in transaction]
+    own = [_message(each) for each in result if changed_twin(each) == twin_id]
+    for message in own:
+        meant = [*getattr(message, "changes", ())]
+        changes = [new for each in meant for new in _apply(deepcopy(each), stored, twin)]
+        if changes != meant:
+            del message.changes[:]
+            message.changes.extend(_last_of_each_run(changes))
+    if twin and result != [*transaction]:
+        first = own[0]
+        if not hasattr(first, "expected_version") or first.expected_version not in (
+            0,
+            twin.version,
+        ):
+            return [*transaction]  # nothing would tie the write to what was read
+        if not first.HasField("expected_version"):
+            first.expected_version = twin.version
+    return result
+
+
+def _message(operation: Operation) -> Any:
+    return getattr(operation, operation.WhichOneof("kind") or "update_twin")
+
+
+def _apply(message: Change, sections: dict[Section, _Stored], twin: Twin | None) -> list[Change]:
+    """Applies a change to the stored values, and returns the changes that do so on the ledger."""
+    change = ChangedProperty.from_message(message)
+    stored, is_deletion = sections[change.section], change.action is Action.DELETE
+    if (whole := _whole_above(change.path, stored)) is not None:
+        stored[whole] = _with_field(stored[whole], whole, change)
+        return [operations.set_property(whole, stored[whole], change.section)]
+    deletions = []
+    if is_deletion or isinstance(change.value, dict):
+        fields = [path for path in stored if path.startswith(f"{change.path}/")]
+        deletions = _deletions(twin, change, fields) if fields else []
+        for path in (*fields, change.path):
+            stored.pop(path, None)
+    if is_deletion:
+        return deletions or [message]
+    stored[change.path] = change.value
+    return [*deletions, message]
+
+
+def _whole_above(path: str, stored: _Stored) -> str | None:
+    """Returns the path of the object that is stored whole above a path, if there is one."""
+    while path := path.rpartition("/")[0]:
+        if isinstance(stored.get(path), dict):
+            return path
+    return None
+
+
+def _with_field(whole: PropertyValue, path: str, change: ChangedProperty) -> PropertyValue:
+    """Returns a copy of the object at a path, with one field changed."""
+    *folders, name = change.path.removeprefix(f"{path}/").split("/")
+    parent = result = deepcopy(whole)
+    for folder in folders:
+        parent = parent.setdefault(folder, {}) if isinstance(parent, dict) else None
+    if not isinstance(parent, dict):
+        raise LedgerError(Code.PATH_CONFLICT, f"{change.path} lies below a value that is no object")
+    if change.action is not Action.DELETE:
+        parent[name] = _new_value(parent.get(name, 0), change)
+    elif name in parent:
+        del parent[name]
+    else:
+        raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} has no field {change.path}")
+    return result
+
+
+def _new_value(previous: Any, change: ChangedProperty) -> PropertyValue:
+    value: Any = change.value
+    if change.action is Action.SET:
+        is_over_double = type(value) is int and type(previous) is float
+        return numbers.double_if_equal(value) if is_over_double else change.value
+    if type(previous) not in (int, float):
+        raise LedgerError(Code.WRONG_TYPE, f"{change.path} is not a number")
+    if (total := numbers.add(previous, value)) is None:
+        raise LedgerError(Code.INCREMENT_OVERFLOW, f"{change.path} cannot grow by {value}")
+    return total
+
+
+def _deletions(twin: Twin | None, change: ChangedProperty, fields: Iterable[str]) -> list[Change]:
+    """Returns the changes that remove an object that is stored by fields."""
+    below = f"{change.section}/{change.path}/"
+    for content in twin.contents if twin else ():
+        if content.path.startswith(below) and not content.erased:
+            raise LedgerError(Code.PROPERTY_IS_PRIVATE, content.path)
+    changes = [operations.delete_property(path, change.section) for path in fields]
+    if twin and twin.partial and change.action is Action.DELETE:
+        # The ledger rejects the empty object if a field is left that this identity cannot see.
+        changes.append(operations.set_property(change.path, {}, change.section))
+        changes.append(operations.delete_property(change.path, change.section))
+    return changes
+
+
+def _last_of_each_run(changes: list[Change]) -> list[Change]:
+    """Leaves out each value that the very next change overwrites."""
+    return [
+        change
+        for change, after in zip(changes, [*changes[1:], Change()], strict=True)
+        if not (change.HasField("set") and after.HasField("set"))
+        or (change.section, change.path) != (after.section, after.path)
+    ]

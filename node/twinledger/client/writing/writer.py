@@ -1,0 +1,225 @@
+"""The steps of one write: warn, send, and send again in another form if the ledger needs that.
+
+Operations are signed again only after a block has rejected them, so they take effect at most once.
+"""
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from typing import Final
+from weakref import WeakValueDictionary
+
+from twinledger.client.connection.failures import KeptOut, Rejected
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.models import Models
+from twinledger.client.operations import Operation
+from twinledger.client.reading.hints import best_effort
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
+from twinledger.client.sending.guards import check_operations, lead_warnings, named_values
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.sender import Attempt, Result
+from twinledger.client.warning import warn
+from twinledger.client.writing.enums import may_have_names, with_enum_values
+from twinledger.client.writing.labels import Labels
+from twinledger.client.writing.objects import changed_twin, reshaped
+from twinledger.client.writing.precautions import Precautions
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.models.describing import Part, parts_by_path
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.twin_service_pb2 import GetTwinRequest
+
+_ATTEMPTS_MAX: Final = 8
+"""How often an object is read and written, if other writers keep changing its twin."""
+_MODELS_MAX: Final = 256
+_PATHS_MAX: Final = 50_000
+_AMENDABLE: Final = (Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.MODEL_VIOLATION)
+
+
+class Writer:
+    """Makes the writes of one connection.
+
+    Attributes:
+        precautions: Finds the late and repeated values.
+        warns: False for a caller that asks `precautions` by itself, or sends for others.
+    """
+
+    def __init__(self, session: Session, reads: Reads, models: Models) -> None:
+        self._session = session
+        self._reads = reads
+        self._models = models
+        self.precautions: Precautions = Precautions(session)
+        self.warns: bool = True
+        self._labels = Labels(session)
+        self._parts: dict[str, dict[str, Part]] = {}
+        self._amended: set[tuple[str, str]] = set()
+        """The twins and paths whose last write was amended. A read spares the next a rejection."""
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+
+    async def warn_of(
+        self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
+    ) -> None:
+        """Warns of the traps of operations, which then count as written unless it is a dry run."""
+        if not self.warns:
+            return
+        warn(lead_warnings(operations, self._session.time.now_us))
+        warn(await self._labels.warnings(operations, seconds))
+        try:
+            warn((await self.precautions.warnings(operations, seconds, dry_run=dry_run)).values())
+        except BaseException:  # the program makes warnings errors, or has cancelled the call
+            self.forget(operations)
+            raise
+
+    def forget(self, operations: Iterable[Operation]) -> None:
+        """Notes that operations were not written after all."""
+        self.precautions.forget(operations)
+
+    async def send(
+        self, operations: Sequence[Operation], attempt: Attempt[Result], seconds: float | None
+    ) -> Result:
+        """Attempts a transaction, and again if it lacked only an object's form or an enum's values.
+
+        Raises:
+            Rejected: the last rejection, if there is no other form or the twin cannot be read.
+        """
+        try:
+            if self._amended and (paths := self._amended.intersection(_paths(operations))):
+                return await self._send_amended(operations, attempt, seconds, min(paths)[0], None)
+            try:
+                return await attempt(operations)
+            except Rejected as error:
+                rejection = error
+            return await self.send_again(operations, attempt, seconds, rejection)
+        except BaseException:
+            self.forget(operations)
+            raise
+
+    async def send_again(
+        self,
+        operations: Sequence[Operation],
+        attempt: Attempt[Result],
+        seconds: float | None,
+        rejection: Rejected,
+    ) -> Result:
+        """Continues `send` after a first attempt that the caller has made."""
+        if not (twin_id := _twin_to_read(operations, rejection)):
+            raise rejection
+        return await self._send_amended(operations, attempt, seconds, twin_id, rejection)
+
+    async def _send_amended(
+        self,
+        meant: Sequence[Operation],
+        attempt: Attempt[Result],
+        seconds: float | None,
+        twin_id: str,
+        rejection: Rejected | None,
+    ) -> Result:
+        sent, attempts_left = [*meant], _ATTEMPTS_MAX
+        # One at a time, or this connection's own writes would outdate each other's reads.
+        async with self._turns.setdefault(twin_id, asyncio.Lock()):
+            while True:
+                previous = sent
+                try:
+                    sent = await self._amend(meant, twin_id, seconds)
+                except LedgerError as reason:
+                    if rejection:
+                        rejection.detail += f". No other form can be written: {reason.message}"
+                if rejection and sent == previous:
+                    raise rejection
+                try:
+                    result = await attempt(sent)
+                except Rejected as error:
+                    rejection, attempts_left = error, attempts_left - 1
+                    if error.code is not Code.VERSION_MISMATCH:
+                        twin_id = _twin_to_read(sent, error)
+                    if not (twin_id and attempts_left):
+                        raise
+                else:
+                    self._remember(meant, sent)
+                    return result
+
+    def _remember(self, meant: Sequence[Operation], sent: Sequence[Operation]) -> None:
+        if len(self._amended) >= _PATHS_MAX:
+            self._amended.clear()
+        self._amended.difference_update(_paths(meant))
+        self._amended.update(_paths(a for a, b in zip(meant, sent, strict=True) if a != b))
+
+    async def _amend(
+        self, meant: Sequence[Operation], first_id: str, seconds: float | None
+    ) -> list[Operation]:
+        """Returns operations in the form that their twins need, if the first twin needs another.
+
+        Raises:
+            LedgerError: there is no such form, or it may not be sent.
+        """
+        result = await self._for_twin([*meant], first_id, seconds)
+        if result == [*meant]:
+            return result
+        for twin_id in sorted({twin_id for twin_id, _ in _paths(meant)} - {first_id}):
+            result = await self._for_twin(result, twin_id, seconds)
+        check_operations(result, self._session.time.now_us)
+        limits = self._session.limits
+        if sum(Room.of(limits).share(Cost.of(each, limits)) for each in result) > 1:
+            raise LedgerError(Code.TOO_LARGE, "with each object written whole")
+        return result
+
+    async def _for_twin(
+        self, operations: list[Operation], twin_id: str, seconds: float | None
+    ) -> list[Operation]:
+        """Amends those of one twin. It is read each time: another model may have other values."""
+        twin, named = None, []
+        async with best_effort(self._session, seconds):
+            if all(each.create_twin.twin_id != twin_id for each in operations):
+                twin = await self._twin(twin_id)
+            model = twin.model if twin else ""
+            for each in operations:
+                parts = None
+                if changed_twin(each) == twin_id:
+                    model = each.create_twin.model or each.migrate_twin.model or model
+                    parts = await self._parts_of(model) if may_have_names(each) else None
+                named.append(with_enum_values(each, parts) if parts else each)
+        return reshaped(named, twin_id, twin) if len(named) == len(operations) else operations
+
+    async def _parts_of(self, model_id: str) -> dict[str, Part]:
+        if not model_id.startswith(CHECKED_PREFIX):
+            return {}
+        if model_id not in self._parts:
+            records = await self._models.resolve(model_id)
+            if len(self._parts) >= _MODELS_MAX:
+                self._parts.clear()
+            self._parts[model_id] = parts_by_path(model_id, records)
+        return self._parts[model_id]
+
+    async def _twin(self, twin_id: str) -> Twin:
+        """Returns a twin whose values may be signed again: another member's node must prove it.
+
+        A proof waits for certification, by which time a busy twin has another version.
+        """
+
+        async def attempt(node: RemoteNode, seconds: float) -> Twin | None:
+            if not self._session.is_own(node.endpoint):
+                return None
+            request = GetTwinRequest(twin_id=twin_id, min_height=self._session.seen.height)
+            response = await node.twins.GetTwin(request, timeout=seconds)
+            return Twin.from_message(response.twin, response.height)
+
+        return await self._session.read(attempt) or await self._reads.complete_twin(twin_id)
+
+
+def _twin_to_read(operations: Sequence[Operation], rejection: Rejected) -> str:
+    """Returns the twin of the rejected operation if another form may help, and else nothing."""
+    index = rejection.receipt.failed_operation or 0
+    if (
+        isinstance(rejection, KeptOut)
+        or rejection.code not in _AMENDABLE
+        or index >= len(operations)
+    ):
+        return ""
+    failed = operations[index]
+    if rejection.code is Code.MODEL_VIOLATION:
+        return changed_twin(failed) if may_have_names(failed) else ""
+    return failed.update_twin.twin_id or failed.create_twin.twin_id
+
+
+def _paths(operations: Iterable[Operation]) -> set[tuple[str, str]]:
+    return {(changed_twin(each), path) for each in operations for path, _ in named_values(each)}

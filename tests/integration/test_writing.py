@@ -1,0 +1,271 @@
+"""The SDK writes what is meant, and warns of what is probably not, by every way of writing."""
+
+import asyncio
+import warnings
+from collections.abc import Callable, Iterator
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from typing import Any
+
+import pytest
+
+from tests.integration.connectors.outbox.plant import START_US, Plant, rejected_since
+from tests.integration.single_node import SingleNode
+from twinledger.client import (
+    Code,
+    LedgerError,
+    LedgerWarning,
+    Permission,
+    Rejected,
+    SyncLedger,
+    connect_sync,
+)
+from twinledger.client import operations as ops
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.writing import precautions
+from twinledger.client.writing.writer import Writer
+from twinledger.connectors import Kind, Reading
+from twinledger.ledger.limits import HOUR_US
+
+PACK, BIG = "dtmi:utility:Pack;1", "dtmi:utility:BigPack;1"
+STATUS = {
+    "@type": "Enum",
+    "valueSchema": "integer",
+    "enumValues": [{"name": "Original", "enumValue": 1}, {"name": "Reused", "enumValue": 2}],
+}
+CONTENTS = [
+    {"@type": "Property", "name": "status", "schema": STATUS},
+    {"@type": "Property", "name": "made", "schema": "date"},
+    {"@type": "Property", "name": "co2", "schema": "double"},
+    {
+        "@type": "Property",
+        "name": "cells",
+        "schema": {"@type": "Object", "fields": [{"name": n, "schema": STATUS} for n in "ab"]},
+    },
+    {"@type": "Telemetry", "name": "mode", "schema": STATUS},
+    {"@type": "Command", "name": "mark", "request": {"name": "to", "schema": STATUS}},
+]
+SWAPPED: dict[str, Any] = {"type": "Point", "coordinates": [-33.87, 151.21]}
+Way = Callable[[SyncLedger, ops.Operation], object]
+WAYS: dict[str, Way] = {
+    "submit": lambda ledger, each: ledger.submit(each),
+    "many": lambda ledger, each: [result.receipt for result in ledger.submit_many([each])],
+    "simulate": lambda ledger, each: ledger.simulate(each),
+    "send": lambda ledger, each: ledger.send(ledger.sign(each)),
+}
+
+
+@pytest.fixture(scope="module")
+def plant(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plant]:
+    with SingleNode(tmp_path_factory.mktemp("writing")) as node:
+        plant, head = Plant(node), {"@context": "dtmi:dtdl:context;3", "@type": "Interface"}
+        with connect_sync(profile=plant.profile, identity=plant.admin) as ledger:
+            ledger.models.add({**head, "@id": PACK, "contents": CONTENTS})
+            ledger.models.add({**head, "@id": BIG, "extends": PACK})
+        yield plant
+
+
+@pytest.fixture
+def ledger(plant: Plant) -> Iterator[SyncLedger]:
+    with connect_sync(profile=plant.profile, identity=plant.admin, verify=False) as ledger:
+        yield ledger
+
+
+@pytest.fixture
+def twin(plant: Plant) -> str:
+    return plant.new_id()
+
+
+@pytest.mark.parametrize("way", ["submit", "many"])
+@pytest.mark.parametrize(
+    ("stored", "change", "expected"),
+    [
+        (
+            {"o": {"a": 1, "b": 2}},
+            {"set": {"o/b": 3, "o/c/d": 4}},
+            {"o": {"a": 1, "b": 3, "c": {"d": 4}}},
+        ),
+        ({"o": {"a": 1, "b": 2}}, {"delete": ["o/a"], "increment": {"o/b": 5}}, {"o": {"b": 7}}),
+        ({"o/a": 1, "o/b/c": 2, "ox": 3}, {"set": {"o": {"d": 4}}}, {"o": {"d": 4}, "ox": 3}),
+        ({"o/a": 1, "o/b/c": 2, "ox": 3}, {"delete": ["o"]}, {"ox": 3}),
+    ],
+)
+def test_an_object_changes_however_it_was_written(ledger, twin, way, stored, change, expected):
+    ledger.twins.create(twin, set=stored)
+    ledger.simulate(ops.update_twin(twin, **change))
+    WAYS[way](ledger, ops.update_twin(twin, **change))
+    after = ledger.twins.get(twin)
+    assert (after.reported, after.version) == (expected, 2)
+
+
+def test_a_change_that_has_no_other_form_keeps_its_error(ledger, twin):
+    ledger.twins.create(twin, set={"whole": {"a": "text"}, "parts/a": 1, "number": 1})
+    change: Any
+    for change, code in [
+        ({"set": {"parts": 5}}, Code.PATH_CONFLICT),
+        ({"set": {"number/a": 5}}, Code.PATH_CONFLICT),
+        ({"increment": {"whole/a": 5}}, Code.PATH_CONFLICT),
+        ({"delete": ["whole/b"]}, Code.PROPERTY_NOT_FOUND),
+        ({"set": {"whole/a": 5}, "expected_version": 7}, Code.VERSION_MISMATCH),
+    ]:
+        with pytest.raises(Rejected) as raised:
+            ledger.twins.update(twin, **change)
+        assert raised.value.code is code
+
+
+def test_no_field_is_lost_to_a_concurrent_writer(plant, ledger, twin, monkeypatch):
+    ledger.twins.create(twin, set={"o": {}})
+    read, rivals = Writer._twin, [{"o": {"rival": 1}}]
+
+    async def outdated(writer, twin_id):
+        before = await read(writer, twin_id)
+        if rivals:
+            await asyncio.to_thread(ledger.twins.update, twin, set=rivals.pop())
+        return before
+
+    async def run() -> None:
+        async with plant.connect() as own:
+            await asyncio.gather(*(own.twins.update(twin, increment={"o/n": 1}) for _ in range(10)))
+            height = await own.linearize()
+            await own.twins.update(twin, increment={"o/n": 1})
+            assert await rejected_since(own, height) == 0
+
+    monkeypatch.setattr(Writer, "_twin", outdated)
+    asyncio.run(run())
+    assert ledger.twins.get(twin).reported == {"o": {"rival": 1, "n": 11}}
+
+
+def test_dates_decimals_and_enum_names_fit_a_model(ledger, twin):
+    values = {"made": date(2026, 3, 1), "co2": Decimal("41.07"), "cells": {"a": "Original"}}
+    ledger.twins.create(twin, model=PACK, set=values)
+    ledger.twins.update(twin, set={"cells/b": "Reused"})
+    ledger.twins.record(twin, {"mode": [(START_US, "Reused"), (START_US + 1, 1)]})
+    ledger.twins.command(twin, "mark", "Reused", wait=False)
+    ledger.twins.migrate(twin, BIG, set={"status": "Reused"}, delete=["cells/a"])
+    expected = {"made": "2026-03-01", "co2": 41.07, "cells": {"b": 2}, "status": 2}
+    assert ledger.twins.get(twin).reported == expected
+    assert ledger.twins.samples(twin, "mode").values == [2, 1]
+    with pytest.raises(Rejected) as raised:
+        ledger.twins.update(twin, set={"status": "Broken"})
+    assert f"model show '{BIG}'" in raised.value.next_step
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_every_way_of_writing_has_the_same_guards_and_warnings(plant, ledger, twin, way):
+    with connect_sync(profile=plant.profile, identity=plant.admin) as other:
+        other.submit(
+            ops.create_twin(twin, set={"o/n": 500}, observed_at=START_US),
+            ops.record(twin, {"soh": [(START_US + n, 90) for n in (0, 2, 4)]}),
+        )
+    for operation, text in [
+        (ops.update_twin(twin, set={"o/n": 300}, observed_at=START_US - 1), "a newer value"),
+        (ops.update_twin(twin, delete=["o"], observed_at=START_US - 1), "a newer value"),
+        (ops.record(twin, {"soh": [(START_US + 2, 9)]}), "already has a sample for 2023"),
+        (ops.record(twin, {"soh": [(datetime(1970, 1, 21, tzinfo=UTC), 9)]}), "dated in 1970"),
+        (ops.retire_twin(twin, observed_at=ledger.now_us + HOUR_US), "is in the future"),
+        (ops.retire_twin(twin, observed_at=ledger.now_us * 1000), "days in the future"),
+        (ops.update_twin(twin, set={"site": {"at": SWAPPED}}), "outside the globe"),
+        (ops.create_twin("pack-x", model="pack"), f"free label.*{PACK}"),
+    ]:
+        with pytest.raises((LedgerWarning, LedgerError), match=text):  # warnings are errors here
+            WAYS[way](ledger, operation)
+    assert ledger.twins.get(twin).version == 2
+    WAYS[way](ledger, ops.record(twin, {"soh": [(START_US + 1, 9)]}))
+    WAYS[way](ledger, ops.update_twin(twin, set={"o/n": 501}, observed_at=START_US + 1))
+
+
+def test_recording_twice_warns_but_sending_or_trying_again_does_not(ledger, twin):
+    samples = {"soh": [(START_US + n, 90) for n in range(20)]}
+    with pytest.raises(LedgerError, match=twin):
+        ledger.twins.record(twin, samples)
+    ledger.twins.create(twin)
+    signed = ledger.sign(ops.record(twin, samples))
+    assert ledger.send(signed) == ledger.send(signed)
+    with pytest.warns(LedgerWarning, match="and for 19 more"):
+        ledger.twins.record(twin, samples)
+    with pytest.warns(LedgerWarning, match="and for 19 more"), ledger.twins.batcher() as batcher:
+        batcher.record(twin, samples)
+
+
+def test_a_stream_reads_nothing_for_fresh_values_and_once_for_a_backlog(plant, twin, monkeypatch):
+    read, reads = PlainReads.twin, []
+
+    async def counted(self, twin_id, seconds):
+        reads.append(twin_id)
+        return await read(self, twin_id, seconds)
+
+    async def run() -> None:
+        async with plant.connect() as ledger:
+            await ledger.twins.create(twin)
+            for n in range(3):
+                await ledger.twins.update(twin, set={"n": n}, observed_at=ledger.now_us)
+                await ledger.twins.record(twin, {"fresh": [(ledger.now_us, n)]})
+            assert reads == []
+            backlog = [ops.record(twin, {"old": [(START_US + n, n)]}) for n in (*range(99), 98)]
+            with pytest.warns(LedgerWarning, match="several samples"):
+                assert len([each.receipt async for each in ledger.submit_many(backlog)]) == 100
+            assert reads == [twin]
+
+    monkeypatch.setattr(precautions, "THOROUGH_READS", 0)
+    monkeypatch.setattr(PlainReads, "twin", counted)
+    asyncio.run(run())
+
+
+def test_a_writer_that_may_not_read_writes_and_learns_nothing(plant, ledger, twin):
+    ledger.twins.create(twin, set={"n": 1, "o": {"a": 1}})
+    ledger.access.revoke(twin, f"identity:{plant.device.name}", [Permission.READ])
+    with connect_sync(profile=plant.profile, identity=plant.device) as device:
+        device.twins.update(twin, set={"n": 2}, observed_at=START_US)
+        with pytest.raises(Rejected):
+            device.twins.update(twin, set={"o/b": 2})
+    assert ledger.twins.get(twin).reported == {"n": 2, "o": {"a": 1}}
+
+
+def test_an_outbox_amends_reports_and_sets_aside_alike(plant, ledger, twin, tmp_path):
+    ledger.twins.create(twin, model=PACK, set={"co2": 1, "cells": {"a": 1}}, observed_at=START_US)
+    readings = [
+        Reading(twin, "mode", START_US, "Reused"),
+        Reading(twin, "cells/b", START_US + 1, "Original", Kind.PROPERTY),
+        Reading(twin, "cells/b", START_US + 2, "Reused", Kind.PROPERTY),
+        Reading(twin, "co2", START_US - 1, 2, Kind.PROPERTY),
+        Reading(twin, "place", START_US, SWAPPED),
+    ]
+
+    async def run() -> None:
+        async with plant.outbox(tmp_path) as outbox:
+            await outbox.put(readings)
+            await outbox.flush()
+            assert outbox.status().recorded == 4
+
+    asyncio.run(run())
+    assert ledger.twins.get(twin).reported == {"co2": 2.0, "cells": {"a": 1, "b": 2}}
+    assert {(each.code, each.subject) for each in plant.problems} == {
+        (Code.BAD_VALUE, f"sample place of {twin}"),
+        (Code.TIME_DOUBTFUL, f"property co2 of {twin}"),
+    }
+
+
+def test_a_list_has_the_subtypes_or_names_them(ledger):
+    ledger.submit(*(ops.create_twin(f"l-{n}", model=m) for n, m in enumerate([BIG, "Fan", PACK])))
+    for listing in (ledger.twins.summaries, ledger.twins.list):
+        for name, exact in ((PACK, ["l-2"]), ("Pack", [])):
+            assert [t.id for t in listing(prefix="l-", model=name, subtypes=True)] == ["l-0", "l-2"]
+            with pytest.warns(LedgerWarning, match=f"leaves out.*{BIG}"):
+                assert [t.id for t in listing(prefix="l-", model=name)] == exact
+        assert [t.id for t in listing(prefix="l-", model=BIG)] == ["l-0"]
+
+
+def test_a_misspelt_series_warns_and_an_empty_period_does_not(ledger, twin):
+    ledger.submit(ops.create_twin(twin), ops.record(twin, {"soh": [(START_US, 90)]}))
+    day = datetime(2020, 1, 1, tzinfo=UTC), datetime(2020, 1, 2, tzinfo=UTC)
+    for series, count in (("soh", 0), ("sho", 4)):
+        with warnings.catch_warnings(
+            record=True, action="always", category=LedgerWarning
+        ) as caught:
+            ledger.twins.samples(twin, series, *day)
+            ledger.twins.totals(twin, series, *day)
+            list(ledger.twins.hourly_totals(twin, series, *day))
+            list(ledger.twins.calendar_totals(twin, series, *day, tz="UTC"))
+        assert [str(e.message) for e in caught] == [
+            f"{twin} has no series sho; it has soh."
+        ] * count
