@@ -3,6 +3,7 @@
 Import the fixtures `chromium` and `tab` in a conftest or a test.
 """
 
+import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -40,7 +41,10 @@ def launched() -> Iterator[Browser]:
         pytest.skip("no Chromium on PATH: apt-get install chromium")
     expect.set_options(timeout=DEADLINE_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=path, args=_OFFLINE)
+        # Pages follow the browser's zone, and tests must not follow the machine's.
+        browser = playwright.chromium.launch(
+            executable_path=path, args=_OFFLINE, env={**os.environ, "TZ": "UTC"}
+        )
         try:
             yield browser
         finally:

@@ -1,11 +1,13 @@
-"""Charts over time. They take numbers only, so no text of the ledger can reach a formatter."""
+"""Charts over time, in the viewer's zone. Text of the ledger is data to them, never a formatter."""
 
-from collections.abc import Iterable
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from nicegui import ui
+from nicegui.events import GenericEventArguments
 
 from twinledger.ledger.canonical import Timestamp
+from twinledger.mirror.explorer import viewer_zone
 
 DATA_COLOUR: Final = "#2b6a94"
 """Not the accent, which means proven."""
@@ -20,17 +22,66 @@ _NUMBER: Final = """(number) => number == null ? "none" : number.toLocaleString(
     maximumSignificantDigits: 6, notation: Math.abs(number) < 1e9 ? "standard" : "scientific"})"""
 _TIME_LABELS: Final = {
     "year": "{yyyy}",
-    "month": "{d} {MMM}",
+    "month": "{MMM} {yyyy}",
     "day": "{d} {MMM}",
     "hour": "{HH}:{mm}",
     "minute": "{HH}:{mm}",
     "second": "{HH}:{mm}:{ss}",
-    "millisecond": "{HH}:{mm}:{ss}",
+    "millisecond": "{HH}:{mm}:{ss}.{SSS}",
 }
+_TOOLTIP: Final = """(items) => Object.assign(document.createElement("div"), {
+    className: "chart-tip",
+    textContent: [...new Set(items.map((item) => item.value[2]).filter(Boolean))].join("\\n")})"""
+_DRAGGING: Final = {
+    "pointerdown": """(e) => { if (!e.button) e.currentTarget.dragFrom = e.clientX; }""",
+    "pointermove": """({currentTarget: box, clientX: x, pointerId, buttons}) => {
+        if (!buttons) box.dragFrom = undefined;
+        if (!(Math.abs(x - box.dragFrom) > 8)) return;
+        box.setPointerCapture(pointerId);
+        const left = Math.min(x, box.dragFrom) - box.getBoundingClientRect().left;
+        box.style.backgroundPositionX = `${left}px`;
+        box.style.backgroundSize = `${Math.abs(x - box.dragFrom)}px 100%`; }""",
+    "lostpointercapture": """(e) => { e.currentTarget.style.backgroundSize = ""; }""",
+}
+"""Not ECharts' brush, over which a phone could not scroll the page."""
+_DRAGGED: Final = """({currentTarget: box, clientX: x}) => {
+    const from = box.dragFrom, left = box.getBoundingClientRect().left;
+    const time = (at) => Math.round(getElement(box).chart.convertFromPixel("xAxis", at - left));
+    box.dragFrom = undefined;
+    if (Math.abs(x - from) > 8) emit(time(Math.min(x, from)), time(Math.max(x, from))); }"""
+
+
+class Extent(NamedTuple):
+    """The least and greatest value at a time, which for one reading are the same, and a tooltip."""
+
+    time_us: int
+    low: float
+    high: float
+    tip: str
+
+
+class Drawing(NamedTuple):
+    """Reported values, ready to be drawn.
+
+    Attributes:
+        runs: The stretches between gaps.
+        is_band: Whether they are of buckets, not of single readings.
+        late: Readings to draw hollow.
+        irregular: Readings to draw in amber.
+        names: If the values are codes, the name of each, in the order of the axis.
+        stepped: Whether a value holds until the next one.
+    """
+
+    runs: Sequence[Sequence[Extent]]
+    is_band: bool
+    late: Sequence[Extent]
+    irregular: Sequence[Extent]
+    names: Mapping[float, str]
+    stepped: bool
 
 
 class TimeChart:
-    """A line over time in UTC with the area below it, or bars."""
+    """Reported values as points or a band; or a line with the area below it, or bars."""
 
     def __init__(
         self,
@@ -83,17 +134,78 @@ class TimeChart:
         )
         options["series"][0]["markLine"]["data"] = marks
 
+    def draw(
+        self,
+        drawing: Drawing,
+        *,
+        span_us: tuple[int, int] | None = None,
+        marks_us: Iterable[int] = (),
+    ) -> None:
+        """Draws reported values. The other arguments are those of `show`."""
+        self.show((), span_us=span_us, marks_us=marks_us, stepped=drawing.stepped)
+        options, ranks = self._chart.options, {code: n for n, code in enumerate(drawing.names)}
+
+        def height(number: float) -> float:
+            return ranks.get(number, _bounded(number))
+
+        def dots(extents: Iterable[Extent], size: int, **style: object) -> dict[str, Any]:
+            data = [
+                [each.time_us / 1000, height(number), each.tip]
+                for each in extents
+                for number in {each.low, each.high}
+                if _in_calendar(each.time_us)
+            ]
+            style = {"color": DATA_COLOUR, "opacity": 1, **style}
+            return {"type": "scatter", "data": data, "symbolSize": size, "itemStyle": style, "z": 5}
+
+        lows, widths = list[list[object]](), list[list[object]]()
+        for run in drawing.runs:
+            for time_us, low, high, tip in (each for each in run if _in_calendar(each.time_us)):
+                lows.append([time_us / 1000, height(low), tip])
+                widths.append([time_us / 1000, height(high) - height(low), tip])
+            for data in (lows, widths):
+                data.extend([last[0], None] for last in data[-1:])
+        edge = {"stack": "band", "stackStrategy": "all", "showSymbol": False}
+        line = options["series"][0] | edge | {"lineStyle": {"width": 1.25}}
+        band = {"data": widths if drawing.is_band else [], "areaStyle": {"opacity": 0.3}}
+        single = [e for run in drawing.runs for e in run if len(run) == 1 or not drawing.is_band]
+        size = 6 if len(single) <= 2 * _DOTS_MAX else 3
+        options["series"] = [
+            line | {"data": lows, "areaStyle": {"opacity": 0}},
+            line | band | {"markLine": {"data": []}},
+            dots(single, size),
+            dots(drawing.late, max(size, 5), color="#fff", borderColor=DATA_COLOUR),
+            dots(drawing.irregular, 12, color=_ALARM_COLOUR) | {"symbol": "diamond"},
+        ]
+        options["tooltip"][":formatter"] = _TOOLTIP
+        named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"
+        options["yAxis"]["axisLabel"][":formatter"] = named if ranks else _NUMBER
+        options["yAxis"].update(data=[*drawing.names.values()], interval=1 if ranks else None)
+
+    def on_drag(self, choose: Callable[[int, int], object]) -> None:
+        """Calls a function with the period across which the visitor has dragged."""
+
+        def dragged(event: GenericEventArguments) -> object:
+            match event.args:
+                case [int(from_ms), int(to_ms)] if from_ms < to_ms:
+                    return choose(from_ms * 1000, to_ms * 1000)
+            return None
+
+        for name, script in _DRAGGING.items():
+            self._chart.on(name, js_handler=script)
+        self._chart.classes("zooms").on("pointerup", dragged, js_handler=_DRAGGED)
+
     def dots(self, points: Iterable[tuple[int, float]]) -> None:
         """Adds points that call for attention."""
         dots = {"type": "scatter", "data": _data(points), "color": _ALARM_COLOUR, "symbolSize": 10}
         self._chart.options["series"].append(dots | {"itemStyle": {"opacity": 1}, "z": 9})
 
-    def overlay(self, points: Iterable[tuple[int, float]], own_name: str, name: str) -> None:
+    def overlay(self, points: Iterable[Extent], own_name: str, name: str) -> None:
         """Adds a dashed line of predicted values, and a legend with the names of both lines."""
-        options, data = self._chart.options, _data(points)
-        options["series"][0].update(
-            name=own_name, showSymbol=len(options["series"][0]["data"]) == 1
-        )
+        options = self._chart.options
+        data = [[us / 1000, _bounded(low), tip] for us, low, _, tip in points if _in_calendar(us)]
+        for each in options["series"]:
+            each["name"] = own_name
         options["series"].append(
             {
                 "type": "line",
@@ -111,10 +223,14 @@ class TimeChart:
 
 def _data(points: Iterable[tuple[int, float | None]]) -> list[list[float | None]]:
     return [
-        [time_us // 1000, None if figure is None else max(-_LARGEST, min(_LARGEST, figure))]
+        [time_us // 1000, None if figure is None else _bounded(figure)]
         for time_us, figure in points
         if _in_calendar(time_us)
     ]
+
+
+def _bounded(number: float) -> float:
+    return max(-_LARGEST, min(_LARGEST, number))
 
 
 def _in_calendar(time_us: int) -> bool:
@@ -124,10 +240,10 @@ def _in_calendar(time_us: int) -> bool:
 def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
     labels = {"color": GREY, "fontSize": 12, "hideOverlap": True}
     return {
-        "useUTC": True,
+        "useUTC": viewer_zone.current().key == "UTC",  # any other zone is the browser's own
         "animation": False,
         "textStyle": {"fontFamily": "Roboto, sans-serif"},
-        "grid": {"left": 2, "right": 2, "top": 12, "bottom": 8},
+        "grid": {"left": 2, "right": 8, "top": 12, "bottom": 8 if bare else 24},
         "tooltip": {"trigger": "axis", "confine": True, ":valueFormatter": _NUMBER},
         "xAxis": {
             "type": "time",

@@ -27,6 +27,7 @@ from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
+from twinledger.proofs.wording.phrases import listing
 
 RANKED_MAX: Final = 1_000
 CONVERTED_MAX: Final = 50_000
@@ -198,7 +199,7 @@ class _Figures(NamedTuple):
             warnings += samples.reset_warning(sum(resets for _, resets in results))
         return _Order(converted[:limit], total, warnings)
 
-    def _statistics(self) -> Iterator[Select[Any]]:
+    def _statistics(self) -> Iterator[Select[*tuple[Any, ...]]]:
         """Yields queries for each twin's id, key, count, min, max and sum in a piece."""
         for key, ids in self.holders.items():
             numbers = Numbers(self.view, key, self.boolean)
@@ -251,13 +252,13 @@ def _common_unit(counts: Counter[str], wanted: str) -> tuple[str, tuple[str, ...
     names = sorted(counts.keys() - {""})
     unit, warnings = wanted or max(names, key=counts.__getitem__, default=""), list[str]()
     if not all(conversion(each, unit) for each in names):
-        detail = f"the twins have values in {' and '.join(names)}, and not all convert to {unit}"
+        detail = f"the twins have values in {listing(names)}, and not all convert to {unit}"
         raise LedgerError(Code.UNIT_MISMATCH, detail)
     if wanted and counts[""]:
         detail = f"the models of {counts['']:,} of the twins give no unit to convert to {wanted}"
         raise LedgerError(Code.UNIT_MISMATCH, detail)
     if len(names) > 1 and not wanted:
-        warnings.append(f"The twins have {' and '.join(names)}; all figures are in {unit}.")
+        warnings.append(f"The twins have {listing(names)}; all figures are in {unit}.")
     if unit and counts[""]:
         warnings.append(
             f"The models of {counts['']:,} of the twins give no unit. Their numbers are ranked as"

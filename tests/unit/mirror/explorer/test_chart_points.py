@@ -1,16 +1,40 @@
-"""The points that a chart draws."""
+"""What a chart draws, and what it says about that."""
 
-from twinledger.mirror.explorer.pages.twin_charts import _caption, points
+from dataclasses import replace
+
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.explorer import drawings
+from twinledger.mirror.explorer.pages.twin_charts import opening_length, points
+from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.reading.answers import Bucket, Chart
+from twinledger.mirror.reading.plots import Plot, Reading
+
+DIP = Bucket(0, DAY_US, 2, 65.0, 97.0, 162.0, 81.0, 97.0, 65.0)
+CHART = Chart("pack", "telemetry/soh", "", DAY_US, (DIP,), 1)
 
 
-def test_extremes_show_a_short_dip_that_the_mean_hides() -> None:
-    buckets = (Bucket(0, 10, 10, 2.0, 90.0, 800.0, 80.0), Bucket(10, 20, 1, 85.0, 85.0, 85.0, 85.0))
-    chart = Chart("machine", "telemetry/temperature", "", 10, buckets, 1)
-    assert points(chart) == [(0, 80.0), (10, 85.0)]
-    assert points(chart, extremes=True) == [(0, 90.0), (0, 2.0), (10, 85.0)]
+def test_few_readings_are_drawn_themselves_and_a_backdated_one_says_when_it_came() -> None:
+    backdated = Reading(HOUR_US, 65.0, 9 * DAY_US, out_of_order=True)
+    drawing = drawings.of_plot(Plot(CHART, (Reading(0, 97.0, 0), backdated), (backdated,)), PLAIN)
+    assert [each[:3] for each in drawing.runs[0]] == [(0, 97, 97), (HOUR_US, 65, 65)]
+    assert [each.tip for each in drawing.irregular] == [
+        "65 for 1 Jan 1970 01:00 UTC, recorded 10 Jan 1970 00:00 UTC, after later readings"
+    ]
+
+
+def test_many_readings_keep_their_extremes_and_their_gaps() -> None:
+    buckets = tuple(replace(DIP, from_us=day * DAY_US) for day in (0, 1, 2, 30))
+    drawing = drawings.of_plot(Plot(replace(CHART, buckets=buckets)), PLAIN)
+    assert drawing.is_band
+    assert [[each[1:3] for each in run] for run in drawing.runs] == [[(65, 97)] * 3, [(65, 97)]]
+    assert points(CHART) == [(0, 97), (0, 65)]
 
 
 def test_the_caption_of_equal_readings_names_their_value_once() -> None:
     chart = Chart("pump", "reported/flow", "", 10, (Bucket(0, 10, 1, 4.0, 4.0, 4.0, 4.0),), 1)
-    assert _caption(chart) == "1 reading, 4."
+    assert drawings.caption(Plot(chart, (Reading(0, 4.0, 0),)), PLAIN) == "1 reading, 4."
+
+
+def test_a_chart_opens_on_the_shortest_period_with_enough_readings() -> None:
+    needed_us = (HOUR_US, DAY_US, 300 * DAY_US, None)
+    assert [*map(opening_length, needed_us)] == ["24 h", "30 d", "All", "All"]

@@ -60,7 +60,7 @@ def view(request: pytest.FixtureRequest) -> Iterator[View]:
             yield View.open(connection, "utility/admin", 0)
 
 
-def reference(series: str, every: str, zone: ZoneInfo, from_us: int, to_us: int) -> list[tuple]:
+def reference(series: str, every: str, zone: ZoneInfo, from_us: int, to_us: int) -> list[Any]:
     """Returns each bucket's count, min, max, sum, first, last and increase."""
     latest = {time_us: float(value) for time_us, _, value in SERIES[series]}
     rises = {t: new - old if new >= old else new for (_, old), (t, new) in pairwise(latest.items())}

@@ -1,6 +1,7 @@
 """Units, counters, booleans and backdated samples in buckets, rankings and plots."""
 
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -33,7 +34,7 @@ def register(model_id: str, level: str, heat: str) -> op.Operation:
     return op.register_model(message)
 
 
-def hourly(*values, start_us: int = T0) -> list:
+def hourly(*values, start_us: int = T0) -> list[tuple[int, Any]]:
     return [(start_us + hour * HOUR_US, value) for hour, value in enumerate(values)]
 
 
@@ -127,7 +128,7 @@ def test_a_misspelt_series_and_one_of_texts_are_not_silently_empty(view: View):
     for series in ("sho", "mode"):
         assert series in samples.chart(view, "pack", series).warnings[0]
         assert series in totals.of_series(view, "pack", series, T0, START_US).warnings[0]
-    assert "no numbers" in ranking.rank(view, "mode").warnings[0]
+        assert series in ranking.rank(view, series).warnings[0]
     assert not samples.chart(view, "pack", "soh", to_us=T0).warnings
 
 

@@ -2,16 +2,30 @@
 
 import math
 from collections.abc import Sequence
+from dataclasses import replace
+from datetime import tzinfo
 from typing import Final, NamedTuple
 
+from twinledger.client.local_time import Steps
+from twinledger.dtdl.conversion import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.explorer import claims, elements, frame, units, verifying, words
-from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer import (
+    claims,
+    elements,
+    frame,
+    units,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
 from twinledger.mirror.explorer.pages import twins
+from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import filters, menus, ranking
-from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, Span, is_series
+from twinledger.mirror.reading import filters, menus, model_scope, ranking
+from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
+from twinledger.mirror.reading.filters import Filter
 from twinledger.mirror.reading.ranking import Statistic
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
@@ -26,23 +40,53 @@ _ORDERS: Final = {
     Statistic.MAX: "Highest",
     Statistic.MIN: "Lowest",
     Statistic.SUM: "Sum of readings",
+    Statistic.INCREASE: "Increase of a counter",
 }
 _PERIODS: Final = {
-    "today": ("Today", 0, 1),
-    "yesterday": ("Yesterday", -1, 0),
-    "week": ("Last 7 days", -6, 1),
-    "month": ("Last 30 days", -29, 1),
+    "today": ("Today", "1d", 0, 0),
+    "yesterday": ("Yesterday", "1d", 1, 1),
+    "week": ("Last 7 days", "1d", 6, 0),
+    "month": ("Last 30 days", "1d", 29, 0),
+    "this-week": ("This week", "1w", 0, 0),
+    "previous-week": ("Previous week", "1w", 1, 1),
+    "this-month": ("This month", "1mo", 0, 0),
+    "previous-month": ("Previous month", "1mo", 1, 1),
 }
-"""Each with its title, and its bounds in days from the last midnight."""
+"""Each with its title, a step of the calendar, and how many steps ago its first and last lie."""
 _CUSTOM: Final = "custom"
 
 
+class _Choice(NamedTuple):
+    """A number that twins have, with the word and the units of their models."""
+
+    key: str
+    name: str
+    units: tuple[str, ...]
+
+    @property
+    def converts(self) -> bool:
+        return all(conversion(each, self.units[0]) for each in self.units)
+
+    @property
+    def is_rate(self) -> bool:
+        return is_series(self.key) and bool(self.units) and all(map(units.amount_of, self.units))
+
+
 class _Question(NamedTuple):
-    quantity: Quantity
+    quantity: _Choice
     order: str
+    unit: str
     period: str
     from_us: int
     to_us: int
+
+    @property
+    def statistic(self) -> Statistic:
+        return Statistic.MEAN if self.order == _AMOUNT else Statistic(self.order)
+
+    @property
+    def has_whole_hours(self) -> bool:
+        return not (self.from_us % HOUR_US or self.to_us % HOUR_US)
 
     @property
     def dates(self) -> str:
@@ -53,64 +97,101 @@ class _Question(NamedTuple):
         """Returns a twin's figure and its unit; by default the one by which it is ranked."""
         if (order or self.order) == _AMOUNT:
             return claims.amount(twin, self.to_us - self.from_us) or (0, "")
-        return getattr(twin, order or self.order), twin.unit
+        return getattr(twin, order or self.order) or 0, twin.unit
 
 
-def _is_rate(quantity: Quantity) -> bool:
-    return is_series(quantity.key) and units.amount_of(quantity.unit) is not None
+def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Choice]:
+    """Returns the numbers among what a filter's twins hold, series first, without enums."""
+    wanted, result = model_scope.wanted(view, where), []
+    used = [model for model, _ in menus.twins_by_model(view) if wanted is None or model in wanted]
+    models = [vocabulary.of_model(view, each) for each in used[: menus.MODELS_EXAMINED]]
+    for key in (each.key for each in held if each.numeric):
+        named = tuple(dict.fromkeys(unit for each in models if (unit := each.unit(key))))
+        if named or not any(each.is_enum(key) for each in models):
+            names = {each.name(key) for each in models} - {words.key(key)}
+            result.append(_Choice(key, names.pop() if len(names) == 1 else words.key(key), named))
+    return sorted(result, key=lambda each: (not is_series(each.key), each.key))
 
 
-def _usual_quantity(quantities: Sequence[Quantity]) -> Quantity:
-    return next(filter(_is_rate, quantities), quantities[0])
+def _usual_quantity(quantities: Sequence[_Choice]) -> _Choice:
+    """Prefers one whose units convert, and then a rate."""
+    return max(quantities, key=lambda each: (each.converts, each.is_rate))
 
 
-def _bounds_us(period: str) -> tuple[int, int]:
-    (_, first, last), midnight_us = _PERIODS[period], words.now_us() // DAY_US * DAY_US
-    return midnight_us + first * DAY_US, midnight_us + last * DAY_US
+def bounds_us(period: str, now_us: int, zone: tzinfo) -> tuple[int, int]:
+    """Returns the beginning and the excluded end of a named period, by a zone's calendar."""
+    _, every, first, last = _PERIODS[period]
+    steps = Steps.parse(every, zone)
+    earlier = [steps.around(now_us)]
+    for _ in range(first):
+        earlier.append(steps.around(earlier[-1][0] - 1))
+    return earlier[first][0], earlier[last][1]
 
 
-def usual_period(span: Span | None) -> str:
-    """Returns yesterday, unless all values of the ledger are newer or older."""
-    for period in ("yesterday", *_PERIODS):
-        from_us, to_us = _bounds_us(period)
-        if span and span.earliest_us < to_us and from_us <= span.latest_us:
-            return period
-    return "yesterday"
+def usual_period(view: View, key: str, where: Filter, zone: tzinfo) -> tuple[str, int, int]:
+    """Returns yesterday if the twins have values then, and else a period with their latest."""
+    now_us = words.now_us()
+    yesterday = bounds_us("yesterday", now_us, zone)
+    latest_us = ranking.latest_us(view, key, where, *yesterday)
+    if latest_us is None:
+        latest_us = ranking.latest_us(view, key, where, None, now_us + DAY_US)
+    if latest_us is None:
+        return "yesterday", *yesterday
+    for period in ("yesterday", "today", "week", "month"):
+        from_us, to_us = bounds_us(period, now_us, zone)
+        if from_us <= latest_us < to_us:
+            return period, from_us, to_us
+    return _CUSTOM, *bounds_us("this-month", latest_us, zone)
 
 
 def invitations(view: View) -> dict[str, str]:
     """Returns a question for each of the most used models with a series, by its address."""
     questions = {}
     for kind in menus.models_in_use(view)[:_INVITED_MODELS]:
-        held = menus.quantities(view, filters.parse([("model", kind.model)])) if kind.model else ()
-        series = [each for each in held if each.numeric and is_series(each.key)]
-        if series and kind.twins > 1:
+        where = Filter(model=kind.model)
+        held = menus.quantities(view, where) if kind.model and kind.twins > 1 else ()
+        if series := [each for each in _comparable(view, where, held) if is_series(each.key)]:
             quantity = _usual_quantity(series)
-            lead = f"{'most' if _is_rate(quantity) else 'highest'} {words.key(quantity.key)}"
+            lead = f"{'most' if quantity.is_rate else 'highest'} {quantity.name}"
             address = elements.address("/compare", {"model": kind.model, "of": quantity.key})
-            questions[address] = f"Which {words.model(kind.model)} had the {lead}?"
+            questions[address] = f"Which {kind.label or words.model(kind.model)} had the {lead}?"
     return questions
 
 
-def _question(visit: Visit, quantities: list[Quantity], period: str) -> _Question:
+async def _question(visit: Visit, quantities: list[_Choice]) -> _Question:
     """Reads the address. A choice that does not fit the others gives way to one that does."""
-    chosen = (each for each in quantities if visit.parameter("of") in (each.key, each.path))
+    path, order, unit = (
+        visit.parameter("of"),
+        visit.parameter("by", _AMOUNT),
+        visit.parameter("unit"),
+    )
+    chosen = (each for each in quantities if path in (each.key, each.key.partition("/")[2]))
     quantity = next(chosen, None) or _usual_quantity(quantities)
-    order = visit.parameter("by", _AMOUNT)
-    if order not in _ORDERS or (order == _AMOUNT and not _is_rate(quantity)):
+    if order not in _ORDERS or (order == _AMOUNT and not quantity.is_rate):
         order = Statistic.MEAN
-    from_us, to_us = _bounds_us(period if period in _PERIODS else "yesterday")
-    if period not in _PERIODS:  # totals are proven for whole hours
-        period, start_us, end_us = _CUSTOM, visit.time("from"), visit.time("to")
-        from_us = from_us if start_us is None else start_us // HOUR_US * HOUR_US
-        to_us = to_us if end_us is None else -(-end_us // HOUR_US) * HOUR_US
-    return _Question(quantity, order, period, from_us, to_us)
+    unit = unit if unit in quantity.units else ""
+    return _Question(quantity, order, unit, *await _period(visit, quantity.key))
+
+
+async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
+    period, zone = visit.parameter("period"), viewer_zone.current()
+    if period in _PERIODS:
+        return period, *bounds_us(period, words.now_us(), zone)
+    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
+    if from_us is not None and to_us is not None:
+        return _CUSTOM, from_us, to_us
+    usual = await visit.ask(usual_period, key, filters.parse(twins.chosen_terms(visit)), zone)
+    if not period:
+        return usual
+    return _CUSTOM, usual[1] if from_us is None else from_us, usual[2] if to_us is None else to_us
 
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    choices = await visit.ask(twins.load_menus, visit.parameter("model"))
-    quantities = [each for each in choices.quantities if each.numeric]
+    model = visit.parameter("model")
+    choices = await visit.ask(twins.load_menus, model)
+    where = Filter(model=model or None, subtypes=True)
+    quantities = await visit.ask(_comparable, where, choices.quantities)
     subtitle = "Which twin had the most in a period, who reported it, and the proof."
     with frame.heading("Compare", subtitle).actions:
         twins.switch(visit, "List these twins", "/twins")
@@ -119,11 +200,10 @@ async def show(visit: Visit) -> None:
         twins.model_and_owner(visit, choices)
     if not quantities:
         with elements.card():
-            advice = "Choose another kind." if visit.parameter("model") else ""
+            advice = "Choose another kind." if model else ""
             elements.empty("There are no numbers to compare.", advice)
         return
-    period = visit.parameter("period") or usual_period(await visit.ask(menus.span))
-    question = _question(visit, quantities, period)
+    question = await _question(visit, quantities)
     with form:
         _choices(visit, question, quantities)
     await Region(
@@ -131,53 +211,54 @@ async def show(visit: Visit) -> None:
     ).reload()
 
 
-def _choices(visit: Visit, question: _Question, quantities: list[Quantity]) -> None:
-    names = {each.key: words.key(each.key) for each in quantities}
-    elements.choice("Value", "of", names, question.quantity.key)
+def _choices(visit: Visit, question: _Question, quantities: list[_Choice]) -> None:
+    quantity = question.quantity
+    elements.choice("Value", "of", {each.key: each.name for each in quantities}, quantity.key)
     periods = {key: each[0] for key, each in _PERIODS.items()} | {_CUSTOM: "From … to …"}
     elements.choice("Period", "period", periods, question.period)
-    orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT}
-    orders = _ORDERS if _is_rate(question.quantity) else orders
+    orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT or quantity.is_rate}
     elements.choice("Rank by", "by", orders, question.order)
+    if len(quantity.units) > 1:
+        symbols = {each: units.symbol(each) or each for each in quantity.units}
+        elements.choice("Unit", "unit", {"": "Most used", **symbols}, question.unit)
     if visit.parameter("q"):
         elements.field("Search", "q", visit.parameter("q"), "search")
     if question.period == _CUSTOM:
         with elements.line(classes="filters whole-row"):
-            for name, time_us in (("from", question.from_us), ("to", question.to_us)):
-                hour = words.time_parameter(time_us).removesuffix(":00Z")
-                elements.field(f"{name.title()}, UTC", name, hour, "datetime-local")
-            Tag("button", "button", "Compare", type="submit")
+            PeriodFields("Compare").fill(question.from_us, question.to_us)
 
 
 async def _rank(visit: Visit, question: _Question) -> Ranking:
     if question.from_us >= question.to_us:
         raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
-    by_amount = question.order == _AMOUNT
     return await visit.ask(
         ranking.rank,
         question.quantity.key,
         filters.parse(twins.chosen_terms(visit)),
         from_us=question.from_us,
         to_us=question.to_us,
-        by=Statistic.MEAN if by_amount else Statistic(question.order),
+        by=question.statistic,
         ascending=question.order == Statistic.MIN,
-        limit=_CANDIDATES if by_amount else _LISTED,
+        limit=_CANDIDATES if question.order == _AMOUNT else _LISTED,
+        unit=question.unit,
     )
 
 
 def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
-    name, ranked = words.key(question.quantity.key), list(answer.twins)
+    name, ranked = question.quantity.name, list(answer.twins)
+    elements.warnings(answer.warnings)
     if not ranked:
         with elements.card():
             advice = "Choose another period, or another kind of twin."
             elements.empty(f"No value of {name} was reported for {question.dates}.", advice)
+        if visit.parameter("period"):
+            latest = visit.address(period=None, tz=None, to=None, **{"from": None})
+            with elements.note():
+                elements.link("Go to the latest values", latest)
         return
     if question.order == _AMOUNT:
         ranked = sorted(ranked, key=lambda twin: -question.figure(twin)[0])[:_LISTED]
-    if len({each.unit for each in answer.twins}) > 1:
-        advice = "Their numbers are ranked as they are. Choose one kind of twin."
-        elements.alarm(f"These twins give their {name} in different units.", advice)
-    else:
+    if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
         _first(visit, question, ranked, answer.total)
     with elements.card():
         _table(visit, question, ranked)
@@ -186,14 +267,53 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
             elements.text("An amount is the mean of the readings times the time that they cover. ")
             if answer.total > len(answer.twins):
                 elements.text(f"The {len(answer.twins)} with the highest mean were compared. ")
-        export = [*twins.chosen_terms(visit), ("limit", str(_CANDIDATES)), ("format", "csv")]
-        export += [("from", words.time_parameter(question.from_us))]
-        export += [("to", words.time_parameter(question.to_us))]
-        elements.link(
-            "Download as CSV",
-            elements.address(f"/api/v1/ranking/{question.quantity.key}", export),
-            download="",
-        )
+        if question.order == Statistic.INCREASE:
+            elements.text("An increase counts from the last reading before the period. ")
+        elif is_series(question.quantity.key) and not question.has_whole_hours:
+            elements.text("Figures have proofs only for ")
+            elements.link("whole hours of UTC", _in_whole_hours(visit, question))
+            elements.text(". ")
+        elements.link("Download as CSV", _export(visit, question), download="")
+
+
+def _in_whole_hours(visit: Visit, question: _Question) -> str:
+    start, end = question.from_us // HOUR_US * HOUR_US, -(-question.to_us // HOUR_US) * HOUR_US
+    bounds = {"from": words.time_parameter(start), "to": words.time_parameter(end)}
+    return visit.address(period=_CUSTOM, **bounds)
+
+
+def _export(visit: Visit, question: _Question) -> str:
+    options = {
+        "from": words.time_parameter(question.from_us),
+        "to": words.time_parameter(question.to_us),
+        "by": question.statistic.value,
+        "ascending": "true" if question.order == Statistic.MIN else "",
+        "to_unit": question.unit,
+        "limit": str(_CANDIDATES),
+        "all_columns": "true",
+        "format": "csv",
+    }
+    path = f"/api/v1/ranking/{question.quantity.key}"
+    return elements.address(path, [*twins.chosen_terms(visit), *options.items()])
+
+
+def _as_recorded(twin: RankedTwin) -> RankedTwin:
+    """Returns a twin with the figures that proofs have. Mixed units are left unnamed."""
+    if (own := twin.unconverted) is None:
+        return twin
+    unit = "" if own.units[1:] else own.units[0]
+    return replace(twin, unit=unit, min=own.min, max=own.max, sum=own.sum, mean=own.mean)
+
+
+def _claim(visit: Visit, question: _Question, twin: RankedTwin) -> claims.Claim | None:
+    """Returns the claim of a twin's figure, if that follows from the ledger's totals."""
+    has_totals = is_series(twin.key) and question.has_whole_hours
+    own = twin.unconverted
+    if not has_totals or question.order == Statistic.INCREASE or (own and own.units[1:]):
+        return None
+    claim = claims.of_totals(visit, _as_recorded(twin), question.from_us, question.to_us)
+    converted = (f"The mirror's conversion to {units.symbol(twin.unit)}.",) if own else ()
+    return claim._replace(limits=(*claim.limits, *converted))
 
 
 def _reporters(twin: RankedTwin) -> str:
@@ -206,30 +326,30 @@ def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: i
     twin, *others = ranked
     best = question.figure(twin)[0]
     tied = [each.id for each in others if math.isclose(question.figure(each)[0], best)]
-    name, period = words.key(twin.key), (question.from_us, question.to_us)
+    name = question.quantity.name
     lead = {
         _AMOUNT: f"the most {name} in total",
         Statistic.MEAN: f"the highest mean {name}",
         Statistic.MAX: f"the highest {name}",
         Statistic.MIN: f"the lowest {name}",
         Statistic.SUM: f"the highest sum of {name} readings",
+        Statistic.INCREASE: f"the greatest increase of {name}",
     }[question.order]
     with elements.card(classes="apart"):
         with elements.line(classes="answer"):
             elements.line(words.value(*question.figure(twin)), "figure")
             with elements.line():
                 elements.text(f"Of {plural(total, 'twin')}, ")
-                elements.twin_link(twin.id)
+                elements.twin_link(twin.id, retired=twin.retired)
                 elements.text(f" had {lead}, {question.dates}.")
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = plural(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
         with elements.line(classes="beside"):
-            if is_series(twin.key):
-                claim = claims.of_totals(visit, twin, *period)
+            if claim := _claim(visit, question, twin):
                 verifying.button(visit, claim, "Verify the figure")
-            reporter = claims.of_reporter(visit, twin)
+            reporter = claims.of_reporter(visit, _as_recorded(twin))
             verifying.button(visit, reporter, "Verify who reported the last")
 
 
@@ -242,12 +362,11 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
     with elements.table((*headings, "Reported by"), [1, *range(3, len(headings) + 1)]) as cell:
         for twin in ranked:
             figure, unit = question.figure(twin)
-            with cell():
-                elements.twin_link(twin.id)
+            with cell(), elements.line():
+                elements.twin_link(twin.id, retired=twin.retired)
             with cell(), elements.line():
                 elements.text(words.value(figure, unit), "value")
-                if is_series(twin.key):
-                    claim = claims.of_totals(visit, twin, question.from_us, question.to_us)
+                if claim := _claim(visit, question, twin):
                     verifying.button(visit, claim, classes="button slight")
             with cell():
                 elements.line(classes="meter").style(f"--part: {abs(figure) / largest:.3f}")
@@ -255,5 +374,5 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
                 cell().classes("quiet").write(words.value(*question.figure(twin, order)))
             with cell().classes("wraps"), elements.line():
                 elements.text(_reporters(twin))
-                reporter = claims.of_reporter(visit, twin)
+                reporter = claims.of_reporter(visit, _as_recorded(twin))
                 verifying.button(visit, reporter, "Verify the last", classes="button slight")

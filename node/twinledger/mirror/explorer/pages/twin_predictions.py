@@ -1,18 +1,18 @@
 """The cards of predictions beside what happened, on the pages of a target and of a predictor."""
 
 from collections import Counter
+from dataclasses import replace
 from itertools import groupby
-from statistics import fmean
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
-from twinledger.mirror.explorer import charts, elements, words
-from twinledger.mirror.explorer.charts import TimeChart
-from twinledger.mirror.explorer.pages import twin_charts
+from twinledger.mirror.explorer import charts, drawings, elements, vocabulary, words
+from twinledger.mirror.explorer.charts import Drawing, Extent, TimeChart
+from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.predictions import questions
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
-from twinledger.mirror.reading import samples
+from twinledger.mirror.reading import plots
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.scoring import AnomalyScore, ForecastScore
@@ -27,8 +27,14 @@ class Comparison(NamedTuple):
     """A scorecard, with the readings to draw under it."""
 
     card: Scorecard
-    readings: list[tuple[int, float | None]]
+    readings: plots.Plot | None
     span_us: tuple[int, int]
+    model: Vocabulary = vocabulary.PLAIN
+
+    @property
+    def name(self) -> str:
+        """The model's word for the series."""
+        return self.model.name(SERIES_PREFIX + self.card.target.series)
 
 
 class OfTwin(NamedTuple):
@@ -62,14 +68,15 @@ def _comparison(view: View, card: Scorecard) -> Comparison:
         from_us = max(0, from_us - ((to_us - from_us) // 2 or HOUR_US))
     elif card.anomaly and card.anomaly.events:
         to_us = max(to_us, card.anomaly.events[-1].time_us)
-    readings = []
-    if card.readable:
-        key = SERIES_PREFIX + target.series
-        chart = samples.chart(
-            view, target.twin_id, key, from_us=from_us, to_us=to_us + 1, points=_POINTS_MAX
-        )
-        readings = twin_charts.points(chart, extremes=card.anomaly is not None)
-    return Comparison(card, readings, (from_us, to_us))
+    if not card.readable:
+        return Comparison(card, None, (from_us, to_us))
+    key, model = SERIES_PREFIX + target.series, vocabulary.of_twin(view, target.twin_id)
+    plot = plots.plot(view, target.twin_id, key, from_us=from_us, to_us=to_us + 1, unit=card.unit)
+    if plot.chart.buckets and not plot.points:
+        from_us = min(from_us, plot.chart.buckets[0].from_us)
+    # Without the height, or each block would draw the card again.
+    plot = replace(plot, chart=replace(plot.chart, height=0))
+    return Comparison(card, plot, (from_us, to_us), model)
 
 
 def cards(answer: OfTwin) -> None:
@@ -85,19 +92,24 @@ def cards(answer: OfTwin) -> None:
 
 
 def _card(comparison: Comparison) -> None:
-    card, target = comparison.card, comparison.card.target
-    title = f"{'Forecast' if card.forecast else 'Anomaly score'} of {target.series}"
+    card, readings, _, model = comparison
+    title = f"{'Forecast' if card.forecast else 'Anomaly score'} of {comparison.name}"
     with elements.card(title, f"by {card.owner}, scored as of now"):
-        if not card.readable:
+        if readings is None:
             elements.empty("You may not read what happened, so nothing is compared.")
         elif card.forecast:
-            _forecast(comparison, card.forecast)
+            _forecast(comparison, drawings.of_plot(readings, model), card.forecast)
         elif card.anomaly:
-            _anomaly(comparison, card.anomaly)
+            _anomaly(comparison, drawings.of_plot(readings, model), card.anomaly)
+        if readings and readings.irregular:
+            remark = "◆ marks readings that came out of order, or for a time that had a value."
+            elements.line(remark, "note attention")
+        if readings and readings.late and readings.examined:
+            elements.note(drawings.caption(readings, model))
         _sources(card)
 
 
-def _forecast(comparison: Comparison, score: ForecastScore) -> None:
+def _forecast(comparison: Comparison, readings: Drawing, score: ForecastScore) -> None:
     card = comparison.card
     with elements.line(classes="tiles"):
         if score.mae is None or score.bias is None:
@@ -110,9 +122,15 @@ def _forecast(comparison: Comparison, score: ForecastScore) -> None:
         if score.skill is not None:
             than = f"{'more' if score.skill < 0 else 'less'} error than “it stays as it is”"
             elements.figure(f"{words.number(abs(score.skill) * 100)}%", than)
-    chart = TimeChart(f"Forecast and readings of {card.target.series} over time")
-    chart.show(comparison.readings, span_us=comparison.span_us)
-    chart.overlay(_thinned(card), "measured", "forecast")
+    chart = TimeChart(f"Forecast and readings of {comparison.name} over time")
+    chart.draw(readings, span_us=comparison.span_us)
+    predicted = (
+        Extent(
+            us, number, number, f"Forecast: {words.value(number, card.unit)} for {words.moment(us)}"
+        )
+        for us, number in _thinned(card)
+    )
+    chart.overlay(predicted, "measured", "forecast")
     if window_us := card.target.window_us:
         elements.note(f"Each point is compared with a reading within {words.duration(window_us)}.")
     if score.waiting:
@@ -120,7 +138,7 @@ def _forecast(comparison: Comparison, score: ForecastScore) -> None:
     _hindsight(score.hindsight, "point")
 
 
-def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
+def _anomaly(comparison: Comparison, readings: Drawing, score: AnomalyScore) -> None:
     card, target = comparison.card, comparison.card.target
     with elements.line(classes="tiles"):
         elements.figure(f"{score.caught} of {score.caught + score.missed}", "events announced")
@@ -130,15 +148,15 @@ def _anomaly(comparison: Comparison, score: AnomalyScore) -> None:
         undecided = f"; {score.waiting:,} undecided" if score.waiting else ""
         elements.figure(f"{score.false_alarms:,}", f"false among {alarms}{undecided}")
     events_us, span_us = [each.time_us for each in score.events], comparison.span_us
-    chart = TimeChart(f"Readings of {target.series} over time", low=True)
-    chart.show(comparison.readings, span_us=span_us, marks_us=events_us)
+    chart = TimeChart(f"Readings of {comparison.name} over time", low=True)
+    chart.draw(readings, span_us=span_us, marks_us=events_us)
     chart = TimeChart("The anomaly score over time", low=True, colour=charts.PREDICTED_COLOUR)
     threshold = card.predictions[0].threshold
     chart.show(_thinned(card), span_us=span_us, marks_us=events_us, level=threshold)
     scores = dict(card.points)
     chart.dots((each, scores[each]) for each in score.alarms_us[-_POINTS_MAX:] if each in scores)
     elements.note(
-        f"Above: {target.series}. Below: its score, with a dot where it raised an alarm."
+        f"Above: {comparison.name}. Below: its score, with a dot where it raised an alarm."
         f" Upright lines are recorded events ({target.events}), which must follow an alarm within"
         f" {words.duration(target.window_us)}."
     )
@@ -152,13 +170,14 @@ def _hindsight(count: int, noun: str) -> None:
 
 
 def _thinned(card: Scorecard) -> list[tuple[int, float]]:
-    """Returns few enough points to draw: means of a forecast, and peaks of anomaly scores."""
+    """Returns few enough points to draw: the least and the greatest of each stretch of time."""
     if len(card.points) <= _POINTS_MAX:
         return list(card.points)
     every_us = (card.points[-1][0] - card.points[0][0]) // _POINTS_MAX + 1
     groups = ([*group] for _, group in groupby(card.points, lambda each: each[0] // every_us))
-    merged = fmean if card.forecast else max
-    return [(group[0][0], merged([value for _, value in group])) for group in groups]
+    return sorted(
+        {pick(group, key=lambda each: each[1]) for group in groups for pick in (min, max)}
+    )
 
 
 def _sources(card: Scorecard) -> None:
