@@ -182,7 +182,8 @@ def test_a_twin_that_is_rebuilt_from_effects_has_its_history_head(world: World):
 def test_a_simulation_by_a_limited_reader_discloses_no_hidden_twin(world: World):
     world.clients["admin"].twins.update("pump", set={"flow": 1})
     world.clients["pump"].linearize()
-    simulation = world.clients["pump"].simulate(op.update_twin("pump", set={"flow": -2}))
+    with pytest.warns(LedgerWarning, match="^(?!.*valve).* would fail"):
+        simulation = world.clients["pump"].simulate(op.update_twin("pump", set={"flow": -2}))
     assert [each.failed for each in simulation.receipt.firings] == [False, False, True, True]
     assert "valve" not in repr((simulation.receipt, list(simulation.differences)))
 

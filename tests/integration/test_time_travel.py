@@ -23,6 +23,7 @@ from twinledger.client import (
     Effect,
     Identity,
     Ledger,
+    LedgerWarning,
     Permission,
     Role,
     Timestamp,
@@ -118,7 +119,8 @@ def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     ):
         people = {name: Identity.generate(f"utility/{name}") for name in ("some", "former")}
         world = World(proxy, people | {"admin": Identity(node.admin.identity, node.key)})
-        world.ask(world.fill)
+        with pytest.warns(LedgerWarning, match="in place of a newer value"):
+            world.ask(world.fill)
         yield world
 
 

@@ -21,6 +21,7 @@ from twinledger.client import (
     Effect,
     Identity,
     LedgerError,
+    LedgerWarning,
     Operation,
     Permission,
     Profile,
@@ -419,7 +420,7 @@ def test_samples_and_totals_take_the_same_times_and_explain_a_wrong_name(world: 
     assert ledger.twins.totals("well", "level", Timestamp(0), Timestamp(HOUR_US)).count == 0
     for name in ("samples", "totals"):
         printed = world.run("twin", name, "well", "levl", "--from", "now-1h", "--to", "now")
-        assert printed.stderr == "well has no series levl; it has level.\n"
+        assert printed.stderr == "Warning: well has no series levl; it has level.\n"
 
 
 def test_a_simulation_shows_the_effects_of_rules_but_nothing_of_a_hidden_twin(world: World):
@@ -434,6 +435,7 @@ def test_a_simulation_shows_the_effects_of_rules_but_nothing_of_a_hidden_twin(wo
     with refused(Code.ACCESS_DENIED):
         simulated()
     world.admin.submit(hide("ruled-tank"))
-    hidden = simulated()
+    with pytest.warns(LedgerWarning, match=r"would fail on ruled \(TWIN_NOT_FOUND\)"):
+        hidden = simulated()
     assert [each.code for each in hidden.receipt.firings] == ["TWIN_NOT_FOUND"]
     assert list(hidden.twins) == ["ruled"]

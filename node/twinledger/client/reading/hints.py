@@ -12,6 +12,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.warning import warn
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import listing
 
 _SECONDS_MAX: Final = 10.0
 _NAMED_MAX: Final = 5
@@ -33,8 +34,8 @@ async def best_effort(session: Session, timeout_seconds: float | None) -> AsyncI
 def some(names: Collection[str]) -> str:
     """Returns the first few of the names that a node gave, such that none can pose as advice."""
     first = [printable(each, _NAME_LENGTH_MAX) for each in sorted(names)[:_NAMED_MAX]]
-    more = f" and {len(names) - len(first):,} more" if len(names) > len(first) else ""
-    return ", ".join(first).replace("`", "'") + more
+    more = [f"{len(names) - len(first):,} more"] if len(names) > len(first) else []
+    return listing(first + more).replace("`", "'")
 
 
 async def warn_if_no_series(session: Session, twin_id: str, series: str) -> None:
