@@ -119,7 +119,9 @@ async def _end_consent(
     await clinic.content.unshare(patient.twin, "pulse", [INSURED])
     await clinic.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
     stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
-    await _report(monitor, patient, later, readers=["member:clinic"])
+    await monitor.linearize()
+    for window in later:  # not dated back, or they would lie before the consent's end
+        await monitor.content.set(patient.twin, {"pulse": window.pulse}, readers=["member:clinic"])
     return [
         expired,
         await _reads("  the insurer's admin", stage, "insurer/admin", patient, 0),
