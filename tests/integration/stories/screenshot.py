@@ -20,7 +20,7 @@ HEIGHTS: dict[str, int] = {
     "machine": 862,
     "parts": 1060,
     "patient": 772,
-    "building": 950,
+    "building": 1004,
 }
 """The height in pixels of each picture, so that it ends below the card that tells the story."""
 

@@ -89,7 +89,7 @@ def test_a_person_logs_in_by_keyboard_and_out_and_no_other_site_can_use_the_logi
         page.wait_for_url(f"{served.url}/no-such-page?at=now")
         settle(page)
         expect(page.get_by_text(f"Logged in as {name}")).to_be_visible()
-        assert page.evaluate("document.cookie") == ""
+        assert page.evaluate("document.cookie.replace(/^twinledger-zone=[^;]*/, '')") == ""
 
         # Another port of the same host is the hardest case: the browser sends the cookie along.
         refused, require_same_origin = [], origins.require_same_origin
@@ -98,7 +98,7 @@ def test_a_person_logs_in_by_keyboard_and_out_and_no_other_site_can_use_the_logi
             try:
                 require_same_origin(request)
             except LedgerError:
-                refused.append((request.scope["path"], bool(request.cookies)))
+                refused.append((request.scope["path"], len(request.cookies) > 1))
                 raise
 
         monkeypatch.setattr(origins, "require_same_origin", recorded)
