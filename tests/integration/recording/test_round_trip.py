@@ -207,7 +207,7 @@ def test_a_failed_import_names_its_line(world: World) -> None:
 @pytest.mark.full
 def test_histories_and_watches_of_the_largest_records_come_in_bounded_messages(world: World):
     node, count = world.liar.node, 10_000  # 10 MB, more than a page
-    large = Samples([EIGHT_US] * count, [random.Random(0).randbytes(1_000)] * count)
+    large = Samples(range(EIGHT_US, EIGHT_US + count), [random.Random(0).randbytes(1_000)] * count)
     with connect_sync(profile=Profile.of_genesis(node.genesis), identity=world.admin) as ledger:
         created = ledger.twins.create("camera")
         versions = range(2, 2 + len(ledger.twins.record("camera", {"image": large})))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.integration.single_node import SingleNode
 from twinledger.client import Identity, Ledger, Profile, Role, connect
+from twinledger.client.warning import redirected
 from twinledger.connectors import Outbox, Problem
 
 START_US = 1_700_000_000_000_000
@@ -48,7 +49,8 @@ class Plant:
 async def values(ledger: Ledger, twin: str, series: str = "flow") -> list[object]:
     """Returns a series' values in the order of their recording."""
     await ledger.linearize()
-    return [*(await ledger.twins.samples(twin, series)).values]
+    with redirected(lambda _: None):  # the series need not exist yet
+        return [*(await ledger.twins.samples(twin, series)).values]
 
 
 async def rejected_since(ledger: Ledger, height: int) -> int:

@@ -8,7 +8,7 @@ import pytest
 
 from twinledger.client import LedgerError
 from twinledger.connectors import Reading
-from twinledger.connectors.mqtt.payloads import answer_of, content_of, reading_of
+from twinledger.connectors.mqtt.payloads import answer_of, content_of, looks_like_code, reading_of
 from twinledger.connectors.mqtt.settings import ReadingMapping
 
 ARRIVAL_US = 5
@@ -72,3 +72,9 @@ def test_no_payload_raises_anything_but_a_ledger_error() -> None:
             read(payload, value_at="name", time_at="number", unit_at="error", time_unit=time_unit)
         with suppress(LedgerError):
             answer_of("pump", content_of(payload))
+
+
+def test_a_trailing_zero_is_doubted_in_a_property_but_not_in_a_sample():
+    assert looks_like_code(b"1.10", is_property=True)
+    assert not looks_like_code(b"1.0", is_property=True)
+    assert not looks_like_code(b"21.50")
