@@ -1597,7 +1597,7 @@ class SyncLedger:
         co_authors: Sequence[str] = (),
         timeout_seconds: Seconds | None = None,
     ) -> Simulation:
-        """Returns what `submit` would do now, and changes nothing. The answer is not proven.
+        """A dry run: returns what `submit` would do now, and changes nothing. It is not proven.
 
         See `Ledger.simulate`.
         """

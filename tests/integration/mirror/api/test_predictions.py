@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig
 from tests.unit.ledger.refusals import refused
 from twinledger.cli.root import root
-from twinledger.client import Code, Identity, ModelHash, Profile, Role
+from twinledger.client import Code, Identity, LedgerWarning, ModelHash, Profile, Role
 from twinledger.client import operations as op
 from twinledger.client import predictions as sdk
 from twinledger.client.reading.recorded_samples import read_samples
@@ -23,7 +23,8 @@ LATER_US = DAY_US + 2 * HOUR_US
 def predicted(rig: Rig) -> None:
     """Records readings out of order, a forecast and anomaly scores, and then what happened."""
     level = [(DAY_US + HOUR_US, 10), (DAY_US, 9.5), (DAY_US, -0.0), (DAY_US + 1, True)]
-    rig.write(op.create_twin("p-tank"), op.record("p-tank", {"level": level}))
+    with pytest.warns(LedgerWarning, match="several samples"):
+        rig.write(op.create_twin("p-tank"), op.record("p-tank", {"level": level}))
     with rig.node_as(rig.admit("p-seer", Role.OPERATOR)) as ledger:
         ledger.catch_up()
         seen = ledger.predictions.read("p-tank", "level")
