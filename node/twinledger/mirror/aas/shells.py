@@ -25,7 +25,7 @@ from twinledger.mirror.aas.identifiers import (
 )
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import ListedTwin, TwinDetail
-from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at
 from twinledger.twins.records import Origin

@@ -6,8 +6,8 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers` and `paging`;
-* filters: `filters` (their text), `model_scope` and `declarations` (what models say), `predicates`
-  (their meaning), `warnings` with `operand_checks`;
+* filters: `filters` (their text), `models`, `model_scope` and `declarations` (what models say),
+  `predicates` (their meaning), `warnings` with `operand_checks`;
 * the questions: `twins` with `details` and `path_values`, `history`, `menus`,
   `chain`, `consortium`, `overview`, and `rules` with `past_values`;
 * values over time: `samples`, `totals`, `ranking` and `plots`, with `units` and `arrivals`;

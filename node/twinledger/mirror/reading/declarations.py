@@ -9,7 +9,7 @@ from sqlalchemy import select
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.typed_values import fold
 from twinledger.mirror.reading.filters import keys_of
-from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity

@@ -17,9 +17,10 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import chain, model_scope
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.fetching import Models, link_key
+from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View

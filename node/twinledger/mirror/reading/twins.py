@@ -15,6 +15,7 @@ from twinledger.mirror.reading import path_values, warnings
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -147,7 +148,7 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
 
 
 def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:
-    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), fetching.Models(view)
+    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), Models(view)
     fields = [
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
         for name in ("model", "owner", "retired")

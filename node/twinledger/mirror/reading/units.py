@@ -12,7 +12,7 @@ from sqlalchemy import func, select
 from twinledger.dtdl.conversion import SAME, Conversion, conversion, unit_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.sql.fetching import Models
+from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
 

@@ -1,7 +1,6 @@
-"""Fetches values with their origins, for one twin or for a page of twins, and describes them."""
+"""Fetches values with their origins, for one twin or for a page of twins."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal, select
@@ -12,9 +11,6 @@ from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, original_version
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models import ModelRecord, describing, model_key
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.model_pb2 import Model
 
 _OF_UPDATE: Final = ("authors", "observed_at_us", "block_time_us", "height", "transaction_index")
 _ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
@@ -164,44 +160,3 @@ def _value(view: View, row: Row[Any], json: str | None, version: int | None) -> 
     origin = values.origin_of(row)
     value = large_values.decode(view, json)
     return Value(row.key, value, origin.effective_time_us, version, origin)
-
-
-class Models(dict[str, Model]):
-    """The registered models by id, loaded when one question first needs them."""
-
-    def __init__(self, view: View) -> None:
-        super().__init__()
-        self._view = view
-        self._parts: dict[str, Mapping[str, describing.Part]] = {}
-
-    def __missing__(self, model_id: str) -> Model:
-        checked = model_id.startswith(CHECKED_PREFIX)
-        raw = self._view.state.get(model_key(model_id)) if checked else None
-        self[model_id] = Model() if raw is None else ModelRecord.decode(raw).model
-        return self[model_id]
-
-    def label(self, model_id: str) -> str:
-        """Returns a model's display name; empty if it has none, or is a free label."""
-        return describing.plain_label(self[model_id].labels.display_name)
-
-    def parts(self, model_id: str) -> Mapping[str, describing.Part]:
-        """Returns all contents of a model by their paths; a free label has none."""
-        if model_id not in self._parts:
-            parts = describing.all_parts(model_id, self)
-            self._parts[model_id] = {part.path: part for part in parts}
-        return self._parts[model_id]
-
-    def unit(self, model_id: str, key: str) -> str:
-        """Returns the unit of a property or series; empty if it has none."""
-        return describing.unit_at(self.parts(model_id), key.partition("/")[2])
-
-    def unit_and_label(self, model_id: str, key: str) -> tuple[str, str]:
-        """Returns the unit and the display name of a property or series; each may be empty."""
-        by_path, path = self.parts(model_id), key.partition("/")[2]
-        names = by_path[path].content.labels.display_name if path in by_path else ()
-        return self.unit(model_id, key), describing.plain_label(names)
-
-    def described(self, model_id: str, value: Value) -> Value:
-        """Returns a value with its unit and display name."""
-        unit, label = self.unit_and_label(model_id, value.key)
-        return replace(value, unit=unit, label=label) if unit or label else value
