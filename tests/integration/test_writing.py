@@ -3,6 +3,8 @@
 import asyncio
 import warnings
 from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack
+from dataclasses import replace
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
@@ -21,11 +23,15 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as ops
+from twinledger.client.connection.session import Session
+from twinledger.client.ledger import writer_of
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.sending.sender import Sender, rejected
 from twinledger.client.writing import precautions
 from twinledger.client.writing.writer import Writer
 from twinledger.connectors import Kind, Reading
 from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.receipt import Outcome
 
 PACK, BIG = "dtmi:utility:Pack;1", "dtmi:utility:BigPack;1"
 STATUS = {
@@ -133,6 +139,58 @@ def test_no_field_is_lost_to_a_concurrent_writer(plant, ledger, twin, monkeypatc
     monkeypatch.setattr(Writer, "_twin", outdated)
     asyncio.run(run())
     assert ledger.twins.get(twin).reported == {"o": {"rival": 1, "n": 11}}
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_node_that_denies_a_write_cannot_have_it_applied_twice(plant, twin, monkeypatch, is_own):
+    submit = Sender.submit
+
+    async def denied(sender, *arguments, **options):
+        receipt = (await submit(sender, *arguments, **options)).receipt
+        lie = {"outcome": Outcome.REJECTED, "code": Code.VERSION_MISMATCH, "events": ()}
+        raise rejected(replace(receipt, **lie))
+
+    with connect_sync(profile=plant.profile, identity=plant.admin) as ledger:
+        ledger.twins.create(twin, set={"o": {"n": 0}})
+        monkeypatch.setattr(Session, "is_own", lambda *_: is_own)
+        monkeypatch.setattr(Sender, "submit", denied)
+        with pytest.raises(Rejected):
+            ledger.twins.update(twin, increment={"o/n": 1})
+        assert ledger.twins.get(twin).reported == {"o": {"n": 1}}
+
+
+def test_a_field_that_loses_every_race_says_why(ledger, twin, monkeypatch):
+    ledger.twins.create(twin, set={"o": {}})
+    read = Writer._twin
+
+    async def outdated(writer, twin_id):
+        before = await read(writer, twin_id)
+        await asyncio.to_thread(ledger.twins.update, twin, increment={"n": 1})
+        return before
+
+    monkeypatch.setattr(Writer, "_twin", outdated)
+    with pytest.raises(Rejected, match=r"VERSION_MISMATCH.*in the form in which it is stored"):
+        ledger.twins.update(twin, set={"o/a": 1})
+
+
+def test_a_field_after_an_operation_without_a_version_says_what_to_do(ledger, twin):
+    ledger.twins.create(twin, set={"o": {}})
+    event, update = ops.raise_event(twin, "sold"), ops.update_twin(twin, set={"o/a": 1})
+    with pytest.raises(Rejected, match="before the twin's events and commands"):
+        ledger.submit(event, update)
+    ledger.submit(update, event)
+
+
+def test_only_objects_wait_for_their_turn_and_not_beyond_their_timeout(plant, ledger, twin):
+    ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}})
+
+    async def run() -> None:
+        async with plant.connect() as own, writer_of(own)._turns.setdefault(twin, asyncio.Lock()):
+            await own.twins.update(twin, set={"status": "Reused"})
+            with pytest.raises(LedgerError, match=r"VERSION_MISMATCH.*was not sent"):
+                await writer_of(own)._take_turn(twin, AsyncExitStack(), 0.01)
+
+    asyncio.run(run())
 
 
 def test_dates_decimals_and_enum_names_fit_a_model(ledger, twin):

@@ -73,7 +73,13 @@ class Writing(Protocol):
         """Notes that operations were not written after all."""
 
     async def send(
-        self, operations: Sequence[Operation], attempt: Attempt[Result], seconds: float | None, /
+        self,
+        operations: Sequence[Operation],
+        attempt: Attempt[Result],
+        seconds: float | None,
+        /,
+        *,
+        dry_run: bool = False,
     ) -> Result:
         """Attempts a transaction, and again in another form if the ledger needs that."""
 
@@ -335,7 +341,7 @@ class Sender:
         if self.writer is None:
             return await attempt(operations)
         await self.writer.warn_of(operations, timeout_seconds, dry_run=dry_run)
-        return await self.writer.send(operations, attempt, timeout_seconds)
+        return await self.writer.send(operations, attempt, timeout_seconds, dry_run=dry_run)
 
     async def commit(
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()

@@ -26,6 +26,11 @@ def changed_twin(operation: Operation) -> str:
     return str(getattr(message, "twin_id", "") or getattr(message, "source_id", ""))
 
 
+def expected_versions(transaction: Iterable[Operation]) -> list[int]:
+    """Returns the version that each operation expects; 0 for none."""
+    return [getattr(_message(each), "expected_version", 0) for each in transaction]
+
+
 def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> list[Operation]:
     """Returns a transaction with the same meaning, for the public properties that a twin has.
 
@@ -34,7 +39,8 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
 
     Raises:
         LedgerError: PROPERTY_IS_PRIVATE if a field of an object to delete is private; the errors of
-            a change that the object does not allow, as the ledger would name them.
+            a change that the object does not allow, as the ledger would name them; BAD_REQUEST if
+            the twin's first operation cannot expect a version.
     """
     stored: dict[Section, _Stored] = {section: {} for section in Section}
     for held in twin.properties if twin else ():
@@ -49,10 +55,10 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
             message.changes.extend(_last_of_each_run(changes))
     if twin and result != [*transaction]:
         first = own[0]
-        if not hasattr(first, "expected_version") or first.expected_version not in (
-            0,
-            twin.version,
-        ):
+        if not hasattr(first, "expected_version"):
+            detail = "change the object before the twin's events and commands in the transaction"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if first.expected_version not in (0, twin.version):
             return [*transaction]  # nothing would tie the write to what was read
         if not first.HasField("expected_version"):
             first.expected_version = twin.version

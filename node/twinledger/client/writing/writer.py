@@ -1,10 +1,12 @@
 """The steps of one write: warn, send, and send again in another form if the ledger needs that.
 
 Operations are signed again only after a block has rejected them, so they take effect at most once.
+For that the own member's node must report the rejection, or another must prove it.
 """
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import AsyncExitStack
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -15,6 +17,7 @@ from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.hints import best_effort
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.guards import check_operations, lead_warnings, named_values
 from twinledger.client.sending.packing import Cost, Room
@@ -22,11 +25,12 @@ from twinledger.client.sending.sender import Attempt, Result
 from twinledger.client.warning import warn
 from twinledger.client.writing.enums import may_have_names, with_enum_values
 from twinledger.client.writing.labels import Labels
-from twinledger.client.writing.objects import changed_twin, reshaped
+from twinledger.client.writing.objects import changed_twin, expected_versions, reshaped
 from twinledger.client.writing.precautions import Precautions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.models.describing import Part, parts_by_path
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
 _ATTEMPTS_MAX: Final = 8
@@ -34,6 +38,10 @@ _ATTEMPTS_MAX: Final = 8
 _MODELS_MAX: Final = 256
 _PATHS_MAX: Final = 50_000
 _AMENDABLE: Final = (Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.MODEL_VIOLATION)
+_BUSY: Final = (
+    "The client must read this object to change it, and other writes to the twin keep coming"
+    " between. Write it in the form in which it is stored: whole, or by fields"
+)
 
 
 class Writer:
@@ -75,7 +83,12 @@ class Writer:
         self.precautions.forget(operations)
 
     async def send(
-        self, operations: Sequence[Operation], attempt: Attempt[Result], seconds: float | None
+        self,
+        operations: Sequence[Operation],
+        attempt: Attempt[Result],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
     ) -> Result:
         """Attempts a transaction, and again if it lacked only an object's form or an enum's values.
 
@@ -83,13 +96,19 @@ class Writer:
             Rejected: the last rejection, if there is no other form or the twin cannot be read.
         """
         try:
+            rejection = None
             if self._amended and (paths := self._amended.intersection(_paths(operations))):
-                return await self._send_amended(operations, attempt, seconds, min(paths)[0], None)
-            try:
-                return await attempt(operations)
-            except Rejected as error:
-                rejection = error
-            return await self.send_again(operations, attempt, seconds, rejection)
+                twin_id = min(paths)[0]
+            else:
+                try:
+                    return await attempt(operations)
+                except Rejected as error:
+                    if not (twin_id := _twin_to_read(operations, error)):
+                        raise
+                    rejection = error
+            return await self._send_amended(
+                operations, attempt, seconds, twin_id, rejection, dry_run=dry_run
+            )
         except BaseException:
             self.forget(operations)
             raise
@@ -113,30 +132,82 @@ class Writer:
         seconds: float | None,
         twin_id: str,
         rejection: Rejected | None,
+        *,
+        dry_run: bool = False,
     ) -> Result:
-        sent, attempts_left = [*meant], _ATTEMPTS_MAX
-        # One at a time, or this connection's own writes would outdate each other's reads.
-        async with self._turns.setdefault(twin_id, asyncio.Lock()):
+        sent, attempts_left, has_turn = [*meant], _ATTEMPTS_MAX, False
+        async with AsyncExitStack() as turn:
             while True:
-                previous = sent
-                try:
-                    sent = await self._amend(meant, twin_id, seconds)
-                except LedgerError as reason:
-                    if rejection:
-                        rejection.detail += f". No other form can be written: {reason.message}"
-                if rejection and sent == previous:
+                if rejection and not (dry_run or await self._is_sure(rejection.receipt, seconds)):
                     raise rejection
+                previous = sent
+                sent = await self._next_form(meant, previous, twin_id, seconds, rejection)
+                adds_version = expected_versions(sent) != expected_versions(meant)
+                if adds_version and not has_turn:
+                    has_turn = True
+                    if await self._take_turn(twin_id, turn, seconds):
+                        sent = await self._next_form(meant, previous, twin_id, seconds, rejection)
                 try:
                     result = await attempt(sent)
                 except Rejected as error:
                     rejection, attempts_left = error, attempts_left - 1
                     if error.code is not Code.VERSION_MISMATCH:
                         twin_id = _twin_to_read(sent, error)
+                    elif adds_version and not attempts_left:
+                        error.detail += f". {_BUSY}"
                     if not (twin_id and attempts_left):
                         raise
                 else:
                     self._remember(meant, sent)
                     return result
+
+    async def _next_form(
+        self,
+        meant: Sequence[Operation],
+        previous: list[Operation],
+        twin_id: str,
+        seconds: float | None,
+        rejection: Rejected | None,
+    ) -> list[Operation]:
+        """Returns what to send next, or raises the rejection if that is the previous form."""
+        result = previous
+        try:
+            result = await self._amend(meant, twin_id, seconds)
+        except LedgerError as reason:
+            if rejection:
+                rejection.detail += f". No other form can be written: {reason.message}"
+        if rejection and result == previous:
+            raise rejection
+        return result
+
+    async def _take_turn(self, twin_id: str, stack: AsyncExitStack, seconds: float | None) -> bool:
+        """Keeps this connection's writes from outdating each other's reads; True if it waited."""
+        lock = self._turns.setdefault(twin_id, asyncio.Lock())
+        waits = lock.locked()
+        try:
+            async with asyncio.timeout(self._session.seconds(seconds)):
+                await stack.enter_async_context(lock)
+        except TimeoutError:
+            detail = f"the change of {twin_id} was not sent in time. {_BUSY}"
+            raise LedgerError(Code.VERSION_MISMATCH, detail) from None
+        return waits
+
+    async def _is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
+        """Returns whether a rejected transaction has really had no effect, and never will."""
+        request = GetTransactionRequest(transaction_id=receipt.transaction_id)
+
+        async def attempt(node: RemoteNode, seconds: float) -> TransactionStatus | None:
+            if not self._session.is_own(node.endpoint):
+                return None
+            response = await node.ledger.GetTransaction(request, timeout=seconds)
+            return TransactionStatus.from_message(response.status)
+
+        async with best_effort(self._session, seconds):
+            claimed = TransactionStatus(receipt.transaction_id, Stage.REJECTED, receipt)
+            status = await self._session.read(attempt)
+            status = status or await self._reads.prove_receipt(claimed, None)
+            return status.receipt is not None and not status.receipt.committed
+        return False
 
     def _remember(self, meant: Sequence[Operation], sent: Sequence[Operation]) -> None:
         if len(self._amended) >= _PATHS_MAX:
