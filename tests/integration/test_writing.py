@@ -121,12 +121,13 @@ def test_a_change_that_has_no_other_form_keeps_its_error(ledger, twin):
 
 def test_no_field_is_lost_to_a_concurrent_writer(plant, ledger, twin, monkeypatch):
     ledger.twins.create(twin, set={"o": {}})
-    read, rivals = Writer._twin, [{"o": {"rival": 1}}]
+    read, rivals, rival_first = Writer._twin, [{"o": {"rival": 1}}], asyncio.Lock()
 
     async def outdated(writer, twin_id):
         before = await read(writer, twin_id)
-        if rivals:
-            await asyncio.to_thread(ledger.twins.update, twin, set=rivals.pop())
+        async with rival_first:
+            if rivals:
+                await asyncio.to_thread(ledger.twins.update, twin, set=rivals.pop())
         return before
 
     async def run() -> None:
@@ -208,6 +209,21 @@ def test_dates_decimals_and_enum_names_fit_a_model(ledger, twin):
     assert f"model show '{BIG}'" in raised.value.next_step
 
 
+def test_a_private_value_takes_enum_names_and_warns_if_it_does_not_fit(ledger, twin):
+    ledger.twins.create(twin, model=PACK, set={"status": "Reused"}, readers=[])
+    ledger.content.set(twin, {"cells": {"a": "Original"}, "co2": 41})
+    with pytest.raises(LedgerWarning, match=r"status must be one of.*readers will not get"):
+        ledger.twins.update(twin, set={"status": "Broken"}, readers=[])
+    assert ledger.twins.get(twin).reported == {"status": 2, "cells": {"a": 1}, "co2": 41}
+
+
+def test_a_decimal_is_an_amount_too(ledger, twin):
+    ledger.twins.create(twin, set={"co2": 1})
+    ledger.twins.update(twin, [ops.increment_property("co2", Decimal(2))])
+    ledger.twins.update(twin, increment={"co2": Decimal("0.5")})
+    assert ledger.twins.get(twin).reported == {"co2": 3.5}
+
+
 @pytest.mark.parametrize("way", WAYS)
 def test_every_way_of_writing_has_the_same_guards_and_warnings(plant, ledger, twin, way):
     with connect_sync(profile=plant.profile, identity=plant.admin) as other:
@@ -224,6 +240,8 @@ def test_every_way_of_writing_has_the_same_guards_and_warnings(plant, ledger, tw
         (ops.retire_twin(twin, observed_at=ledger.now_us * 1000), "days in the future"),
         (ops.update_twin(twin, set={"site": {"at": SWAPPED}}), "outside the globe"),
         (ops.create_twin("pack-x", model="pack"), f"free label.*{PACK}"),
+        (ops.create_twin("pack-x", model="utility:Pack;1"), f"free label.*{PACK}"),
+        (ops.update_twin(twin, set={"site": {"lat": 151, "lon": 3}}), "is no latitude"),
     ]:
         with pytest.raises((LedgerWarning, LedgerError), match=text):  # warnings are errors here
             WAYS[way](ledger, operation)
@@ -267,6 +285,18 @@ def test_a_stream_reads_nothing_for_fresh_values_and_once_for_a_backlog(plant, t
     monkeypatch.setattr(precautions, "THOROUGH_READS", 0)
     monkeypatch.setattr(PlainReads, "twin", counted)
     asyncio.run(run())
+
+
+def test_filling_gaps_fetches_a_bounded_number_of_samples(ledger, twin, monkeypatch):
+    monkeypatch.setattr(precautions, "_COMPARED_MAX", 25)
+    monkeypatch.setattr(precautions, "_TRUST_SECONDS", 10**9)
+    ledger.submit(
+        ops.create_twin(twin), ops.record(twin, {"s": [(START_US + 9 * n, n) for n in range(10)]})
+    )
+    for gap_us in (1, 2):
+        ledger.twins.record(twin, {"s": [(START_US + gap_us, 0)]})
+    with pytest.warns(LedgerWarning, match="could not be compared"):
+        ledger.twins.record(twin, {"s": [(START_US + 3, 0)]})
 
 
 def test_a_writer_that_may_not_read_writes_and_learns_nothing(plant, ledger, twin):

@@ -5,6 +5,7 @@ several succeed or fail together. `from_json` reads any operation from its JSON 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
 from twinledger.arguments.checking import checked
@@ -67,7 +68,9 @@ def delete_property(path: str, section: Section = Section.REPORTED) -> Change:
 
 
 @checked
-def increment_property(path: str, amount: float, section: Section = Section.REPORTED) -> Change:
+def increment_property(
+    path: str, amount: float | Decimal, section: Section = Section.REPORTED
+) -> Change:
     """Adds to an int or a double. Two ints give an int, and anything else a double."""
     return Change(path=path, section=_SECTIONS[section], increment=_value(amount, "amount"))
 
@@ -76,7 +79,7 @@ def _changes(
     reported: Mapping[str, Value] | None = None,
     desired: Mapping[str, Value] | None = None,
     delete: Iterable[str] = (),
-    increment: Mapping[str, float] | None = None,
+    increment: Mapping[str, float | Decimal] | None = None,
 ) -> list[Change]:
     """Returns changes in the standard order: deletions, values, increments, desired values."""
     changes = [delete_property(path) for path in delete]
@@ -138,7 +141,7 @@ def update_twin(
     *,
     set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
     delete: Iterable[str] = (),
-    increment: Mapping[str, float] | None = None,
+    increment: Mapping[str, float | Decimal] | None = None,
     desired: Mapping[str, Value] | None = None,
     expected_version: int | None = None,
     observed_at: Time | None = None,

@@ -5,13 +5,13 @@ from collections.abc import Iterable
 
 from twinledger import rule_text
 from twinledger.client.models import Models
+from twinledger.client.reading.model_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import sampled_twins
-from twinledger.client.wire import PAGE_SIZE
 from twinledger.rule_text import Checked
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.consortium_service_pb2 import ListModelsRequest, ListRulesRequest
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.model_pb2 import Model
 
 
@@ -39,12 +39,11 @@ async def check(
         LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
     """
     parsed = await asyncio.to_thread(rule_text.parse_rule, text)
-    twins, parents = [], {}
+    names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
+    twins, parents = [], await model_parents(reads) if names_models else {}
     if parsed.twin_id:
         twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
     elif parsed.model.startswith(CHECKED_PREFIX):
-        listed = reads.model_list(ListModelsRequest(page_size=PAGE_SIZE))
-        parents = {each.model.id: [*each.model.extends] async for each in listed}
         if others is None:
             others = await all_rules(reads, timeout_seconds)
     else:

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import date
+from decimal import Decimal
 from typing import Annotated, Final
 
 from twinledger.arguments.checking import checked_methods, unchecked
@@ -57,7 +58,7 @@ class Twins:
         self._reads = reads
         self._past = past
         self._opener = opener
-        self._stager = Stager(session, reads, opener)
+        self._stager = Stager(session, sender, reads, opener)
 
     async def create(
         self,
@@ -98,7 +99,7 @@ class Twins:
         *,
         set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         delete: Iterable[str] = (),
-        increment: Mapping[str, float] | None = None,
+        increment: Mapping[str, float | Decimal] | None = None,
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
-from twinledger.rule_text.coverage import left_out, omission
+from twinledger.rule_text.coverage import left_out, mistake, mistaken_for, omission
 from twinledger.rule_text.explaining import explanation
 from twinledger.rule_text.inference import Inference, Report, nodes_of
 from twinledger.rule_text.model_types import TwinModel
@@ -89,6 +89,10 @@ def check_rule(
         parents = {model_id: each.extends for model_id, each in models.items()}
     if omitted := left_out(definition, parents, others):
         report.pitfall(definition, f"the rule {omission(definition, omitted)}")
+    labels = [(each, each.create.model) for each in definition.when.actions]
+    for part, label in [(definition, definition.model), *labels]:
+        if meant := mistaken_for(label, parents):
+            report.pitfall(part, mistake(label, meant))
     return Checked(
         definition,
         report.problems(),

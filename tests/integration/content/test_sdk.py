@@ -22,6 +22,7 @@ from twinledger.client import (
     HolderState,
     Identity,
     Ledger,
+    LedgerWarning,
     Permission,
     Phase,
     Progress,
@@ -140,7 +141,8 @@ async def test_a_value_that_does_not_fit_the_model_is_marked(proxy: LyingNode):
     async with connected(proxy) as ledger:
         pump = model("dtmi:utility:Pump;1", prop("price", "double"))
         await ledger.submit(operations.register_model(pump))
-        await ledger.twins.create("pump-4", model=pump.id, set={"price": "high"}, readers=[])
+        with pytest.warns(LedgerWarning, match="price must be a double"):
+            await ledger.twins.create("pump-4", model=pump.id, set={"price": "high"}, readers=[])
         twin = await ledger.twins.get("pump-4")
         assert (twin.reported, twin.opened[0].value) == ({}, "high")
         assert twin.opened[0].mismatch

@@ -235,6 +235,18 @@ def test_a_rule_names_the_subtypes_and_later_versions_that_have_no_copy_of_it():
     assert f"later versions: {newer};" in pitfall.message
 
 
+@pytest.mark.parametrize("label", ["Machine", "machine;1", "acme:Machine"])
+def test_a_rule_says_that_a_short_name_is_not_the_registered_model(label):
+    for text in (
+        f'rule a for model "{label}" require true',
+        f'rule a for twin "t" when hot then create "{label}" related by a',
+    ):
+        (pitfall,) = check_rule(text, parents={MACHINE: []}).pitfalls
+        assert f"{label!r} is a free label" in pitfall.message
+        assert MACHINE in pitfall.message
+    assert not check_rule('rule a for model "urn:Machine" require true', models=MODELS).pitfalls
+
+
 def test_what_is_right_gets_neither_an_error_nor_a_warning():
     for body in (
         "require !has(starts) || starts > 0.5",

@@ -14,6 +14,7 @@ from collections.abc import (
 )
 from contextlib import AbstractContextManager
 from datetime import date
+from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Self
 
@@ -153,7 +154,7 @@ class SyncTwins:
         *,
         set: Mapping[str, Value] | None = None,
         delete: Iterable[str] = (),
-        increment: Mapping[str, float] | None = None,
+        increment: Mapping[str, float | Decimal] | None = None,
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,

@@ -58,7 +58,7 @@ class Contents:
         self._sender = sender
         self._reads = reads
         self._opener = opener
-        self._stager = Stager(session, reads, opener)
+        self._stager = Stager(session, sender, reads, opener)
 
     async def set(
         self,

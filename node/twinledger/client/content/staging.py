@@ -33,6 +33,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.guards import check_positions
+from twinledger.client.sending.sender import Sender
 from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.files import durable
 from twinledger.ledger import canonical, names, values
@@ -50,6 +51,7 @@ from twinledger.ledger.content.reference import (
     Reference,
     Staged,
     content_path,
+    is_file,
 )
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US, Limits
@@ -168,12 +170,16 @@ def value_sources(changes: Sequence[Change], limits: Limits) -> list[Source]:
     for change in changes:
         path = content_path(path_of(change), limits.max_path_depth)
         check_positions(value := values.from_wire(change.set, limits))
-        raw = canonical.encode(value)
-        if len(raw) > VALUE_BYTES_MAX:
-            detail = f"{path} is too large for a private value; attach it as a file"
-            raise LedgerError(Code.BAD_CONTENT, detail)
-        sources.append(Source(path, io.BytesIO(raw), len(raw)))
+        sources.append(_value_source(path, value))
     return sources
+
+
+def _value_source(path: str, value: canonical.CanonicalValue) -> Source:
+    raw = canonical.encode(value)
+    if len(raw) > VALUE_BYTES_MAX:
+        detail = f"{path} is too large for a private value; attach it as a file"
+        raise LedgerError(Code.BAD_CONTENT, detail)
+    return Source(path, io.BytesIO(raw), len(raw))
 
 
 @contextmanager
@@ -223,8 +229,9 @@ class Terms:
 class Stager:
     """Stages the content of one client."""
 
-    def __init__(self, session: Session, reads: Reads, opener: Opener) -> None:
+    def __init__(self, session: Session, sender: Sender, reads: Reads, opener: Opener) -> None:
         self._session = session
+        self._sender = sender
         self._reads = reads
         self._holders = opener.holders
         self._private = opener.private
@@ -239,6 +246,8 @@ class Stager:
         if twin is not None and not named:
             paths = {each.path for each in sources}
             await self._require_chosen([each for each in twin.contents if each.path in paths])
+        if twin is not None:
+            sources = await self._fitted(twin, sources, terms.timeout_seconds)
         puts: list[Operation] = []
         for source, (readers, erased_through) in zip(sources, plans, strict=True):
             header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
@@ -266,6 +275,16 @@ class Stager:
                 await asyncio.to_thread(seed.destroy)
             puts.append(put)
         return puts
+
+    async def _fitted(
+        self, twin: Twin, sources: Sequence[Source], seconds: float | None
+    ) -> Sequence[Source]:
+        """Returns the sources with their values as the twin's model takes them."""
+        if self._sender.writer is None or any(is_file(each.path) for each in sources):
+            return sources
+        given = {each.path: canonical.decode(await each.chunk(0)) for each in sources}
+        fitted = await self._sender.writer.private_values(twin, given, seconds)
+        return [_value_source(each.path, fitted[each.path]) for each in sources]
 
     def _author(self) -> IdentityName:
         if self._session.identity is None:

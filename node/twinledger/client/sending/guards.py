@@ -11,7 +11,6 @@ from twinledger.client.wire import PropertyValue, from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import UNITS_US
 from twinledger.twins.models.standard import STANDARD
-from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
 from twinledger.v1.value_pb2 import Value
 
 _OBSERVED: Final = frozenset(
@@ -19,10 +18,10 @@ _OBSERVED: Final = frozenset(
     for kind in Operation.DESCRIPTOR.fields
     if kind.message_type and "observed_at_us" in kind.message_type.fields_by_name
 )
-_LEAD_US_MAX: Final = 366 * UNITS_US["d"]
+LEAD_US_MAX: Final = 366 * UNITS_US["d"]
 """A wrong unit or year lies beyond. Less only warns: a device with a fast clock keeps writing."""
-_LONGITUDE_MAX: Final = 180
-_LATITUDE_MAX: Final = 90
+LONGITUDE_MAX: Final = 180
+LATITUDE_MAX: Final = 90
 
 
 def check_operations(operations: Iterable[Operation], now_us: int) -> None:
@@ -32,7 +31,7 @@ def check_operations(operations: Iterable[Operation], now_us: int) -> None:
         LedgerError: BAD_SAMPLE_TIME for an observation in the far future; as `check_positions`.
     """
     for operation in operations:
-        if (lead_us := _observed_us(operation) - now_us) > _LEAD_US_MAX:
+        if (lead_us := observed_us(operation) - now_us) > LEAD_US_MAX:
             detail = f"the time of observation is {lead_us // UNITS_US['d']:,} days in the future"
             raise LedgerError(Code.BAD_SAMPLE_TIME, detail)
         if b"coordinates" in operation.SerializeToString():  # far cheaper than decoding each value
@@ -41,15 +40,8 @@ def check_operations(operations: Iterable[Operation], now_us: int) -> None:
                     check_positions(from_message(value))
 
 
-def lead_warnings(operations: Iterable[Operation], now_us: int) -> list[str]:
-    """Returns a warning if an observation is further ahead than a sample may be."""
-    for operation in operations:
-        if SAMPLE_LEAD_US_MAX < _observed_us(operation) - now_us <= _LEAD_US_MAX:
-            return ["The time of observation is in the future. Check the clock and its time zone."]
-    return []
-
-
-def _observed_us(operation: Operation) -> int:
+def observed_us(operation: Operation) -> int:
+    """Returns an operation's time of observation; 0 if it states none."""
     kind = operation.WhichOneof("kind") or ""
     return int(getattr(operation, kind).observed_at_us) if kind in _OBSERVED else 0
 
@@ -74,14 +66,14 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
 def check_positions(value: PropertyValue) -> None:
     """Raises BAD_VALUE if a value holds a GeoJSON geometry that lies outside the globe.
 
-    A map with further members, such as `crs`, may have other coordinates, and is left alone.
+    A map with the member `crs` may have other coordinates, and is left alone.
     """
-    if isinstance(value, dict):
+    if isinstance(value, dict) and "crs" not in value:
         name = value.get("type")
         schema = STANDARD.get(name[:1].lower() + name[1:]) if isinstance(name, str) else None
-        if schema and schema.fit(value):
+        if schema and schema.fit({"type": name, "coordinates": value.get("coordinates")}):
             _check_coordinates(value["coordinates"])
-        elif "crs" not in value:
+        else:
             check_positions([*value.values()])
     elif isinstance(value, list):
         for item in value:
@@ -92,7 +84,7 @@ def _check_coordinates(coordinates: Any) -> None:
     if not coordinates or isinstance(coordinates[0], list):
         for each in coordinates:
             _check_coordinates(each)
-    elif abs(coordinates[0]) > _LONGITUDE_MAX or abs(coordinates[1]) > _LATITUDE_MAX:
+    elif abs(coordinates[0]) > LONGITUDE_MAX or abs(coordinates[1]) > LATITUDE_MAX:
         detail = (
             f"the position {coordinates[:2]} is outside the globe. The longitude comes first"
             " (-180 to 180), then the latitude (-90 to 90)"

@@ -3,7 +3,7 @@
 import asyncio
 import re
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Final, Protocol, TypeAlias, TypeVar
@@ -22,10 +22,12 @@ from twinledger.client.records.receipts import (
     Wait,
 )
 from twinledger.client.records.simulations import Simulation
+from twinledger.client.records.twins import Twin
 from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
+from twinledger.client.wire import PropertyValue
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -68,6 +70,11 @@ class Writing(Protocol):
         self, operations: Sequence[Operation], seconds: float | None, /, *, dry_run: bool = False
     ) -> None:
         """Warns of late and repeated values, and of labels that look like registered models."""
+
+    async def private_values(
+        self, twin: Twin, values: Mapping[str, PropertyValue], seconds: float | None, /
+    ) -> Mapping[str, PropertyValue]:
+        """Returns values, by section and path, as a twin's model takes them; warns of misfits."""
 
     def forget(self, operations: Iterable[Operation], /) -> None:
         """Notes that operations were not written after all."""

@@ -11,7 +11,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.hints import best_effort, some
 from twinledger.client.reading.model_lists import model_parents
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.twins.models.family import short_name
+from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _LIST_SECONDS: Final = 60.0
@@ -39,7 +39,7 @@ class Labels:
         return [
             label_warning(label, meant)
             for label in labels
-            if (meant := self._models.get(label.casefold()))
+            if (meant := mistaken_for(label, self._models.get(_last_name(label), ())))
         ]
 
     async def _list(self, seconds: float | None) -> None:
@@ -47,7 +47,11 @@ class Labels:
         async with best_effort(self._session, seconds):
             model_ids, self._models = await model_parents(PlainReads(self._session)), {}
             for each in model_ids:
-                self._models.setdefault(short_name(each).casefold(), []).append(each)
+                self._models.setdefault(_last_name(each), []).append(each)
+
+
+def _last_name(name: str) -> str:
+    return name.partition(";")[0].rpartition(":")[2].casefold()
 
 
 def labels_of(operations: Sequence[Operation]) -> list[str]:

@@ -44,7 +44,7 @@ _TWINS_AT_ONCE: Final = 32
 _PARTS_MAX: Final = 50_000
 _RECENT_MAX: Final = 8
 _COMPARED_MAX: Final = 200_000
-"""The most recorded samples that are fetched for a comparison."""
+"""The most recorded samples that are fetched for comparisons within `_TRUST_SECONDS`."""
 
 
 @dataclass(slots=True)
@@ -70,6 +70,7 @@ class Precautions:
         self._reads = PlainReads(session)
         self._known: dict[Part, _Known] = {}
         self._read_count = 0
+        self._compared_count, self._compared_since = 0, -math.inf
 
     async def warnings(
         self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
@@ -160,7 +161,10 @@ class Precautions:
         totals = await self._reads.totals(twin_requests.totals(twin_id, series, *hours), None)
         if not (count := sum(each.count for each in totals)):
             return []
-        if count <= _COMPARED_MAX:
+        if time.monotonic() - self._compared_since > _TRUST_SECONDS:
+            self._compared_count, self._compared_since = 0, time.monotonic()
+        if self._compared_count + count <= _COMPARED_MAX:
+            self._compared_count += count
             with suppress_codes(Code.PRUNED):
                 bounds = Timestamp(first_us), Timestamp(last_us + 1)
                 samples = await read_samples(self._session, self._reads, twin_id, series, *bounds)

@@ -15,6 +15,9 @@ Part: TypeAlias = tuple[str, str]
 
 SERIES: Final = "telemetry/"
 BOTH_COUNT: Final = "A second sample for a time replaces nothing: both stay, and both count."
+EARLY_1970_US: Final = range(10**8, SECONDS_OR_MILLISECONDS.stop)
+"""What the seconds and milliseconds of any time since 1973 are as microseconds."""
+WRONG_UNIT: Final = "Were seconds or milliseconds taken for microseconds?"
 _DATED: Final = frozenset({"update_twin", "create_twin", "put_content"})
 
 
@@ -85,10 +88,10 @@ def _repeated(part: Part, times_us: Sequence[int], recorded_us: Iterable[int]) -
 
 
 def _in_1970(part: Part, times_us: Sequence[int]) -> str | None:
-    """Such a time is refused as a number. As a datetime it may be meant."""
-    if min(times_us) not in SECONDS_OR_MILLISECONDS:
+    """Most such times are refused as numbers. As a datetime one may be meant."""
+    if min(times_us) not in EARLY_1970_US:
         return None
-    return f"{subject(part)} is dated in 1970. Were seconds or milliseconds taken for microseconds?"
+    return f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
 
 
 def _text(time_us: int) -> str:

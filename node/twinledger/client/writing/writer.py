@@ -5,9 +5,9 @@ For that the own member's node must report the rejection, or another must prove 
 """
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
-from typing import Final
+from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from twinledger.client.connection.failures import KeptOut, Rejected
@@ -19,15 +19,20 @@ from twinledger.client.reading.hints import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.guards import check_operations, lead_warnings, named_values
+from twinledger.client.sending.guards import check_operations, named_values
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Attempt, Result
 from twinledger.client.warning import warn
-from twinledger.client.writing.enums import may_have_names, with_enum_values
+from twinledger.client.wire import PropertyValue
+from twinledger.client.writing.doubts import doubts
+from twinledger.client.writing.enums import enum_values, may_have_names, with_enum_values
 from twinledger.client.writing.labels import Labels
 from twinledger.client.writing.objects import changed_twin, expected_versions, reshaped
 from twinledger.client.writing.precautions import Precautions
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import printable
+from twinledger.twins.models import CompiledModel, compile_model, read_model
 from twinledger.twins.models.describing import Part, parts_by_path
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
@@ -42,6 +47,11 @@ _BUSY: Final = (
     "The client must read this object to change it, and other writes to the twin keep coming"
     " between. Write it in the form in which it is stored: whole, or by fields"
 )
+
+
+class _Model(NamedTuple):
+    parts: Mapping[str, Part]
+    compiled: CompiledModel
 
 
 class Writer:
@@ -59,7 +69,7 @@ class Writer:
         self.precautions: Precautions = Precautions(session)
         self.warns: bool = True
         self._labels = Labels(session)
-        self._parts: dict[str, dict[str, Part]] = {}
+        self._resolved: dict[str, _Model] = {}
         self._amended: set[tuple[str, str]] = set()
         """The twins and paths whose last write was amended. A read spares the next a rejection."""
         self._turns = WeakValueDictionary[str, asyncio.Lock]()
@@ -70,13 +80,35 @@ class Writer:
         """Warns of the traps of operations, which then count as written unless it is a dry run."""
         if not self.warns:
             return
-        warn(lead_warnings(operations, self._session.time.now_us))
+        warn(doubts(operations, self._session.time.now_us))
         warn(await self._labels.warnings(operations, seconds))
         try:
             warn((await self.precautions.warnings(operations, seconds, dry_run=dry_run)).values())
         except BaseException:  # the program makes warnings errors, or has cancelled the call
             self.forget(operations)
             raise
+
+    async def private_values(
+        self, twin: Twin, values: Mapping[str, PropertyValue], seconds: float | None
+    ) -> dict[str, PropertyValue]:
+        """Returns values, by section and path, with enum values for names; warns of each misfit.
+
+        The ledger cannot check a private value, so no rejection would call for this.
+        """
+        result, model = {**values}, None
+        async with best_effort(self._session, seconds):
+            model = await self._model(twin.model)
+        if model is None:
+            return result
+        for key, value in values.items():
+            section, _, path = key.partition("/")
+            result[key] = enum_values(value, model.parts, path)
+            try:
+                model.compiled.property_type(Section(section), path).conform(result[key])
+            except LedgerError as misfit:
+                text = f"A private value of {twin.id} does not fit: {misfit.detail}."
+                warn([printable(f"{text} Its readers will not get it as a property.")])
+        return result
 
     def forget(self, operations: Iterable[Operation]) -> None:
         """Notes that operations were not written after all."""
@@ -244,22 +276,23 @@ class Writer:
                 twin = await self._twin(twin_id)
             model = twin.model if twin else ""
             for each in operations:
-                parts = None
+                resolved = None
                 if changed_twin(each) == twin_id:
                     model = each.create_twin.model or each.migrate_twin.model or model
-                    parts = await self._parts_of(model) if may_have_names(each) else None
-                named.append(with_enum_values(each, parts) if parts else each)
+                    resolved = await self._model(model) if may_have_names(each) else None
+                named.append(with_enum_values(each, resolved.parts) if resolved else each)
         return reshaped(named, twin_id, twin) if len(named) == len(operations) else operations
 
-    async def _parts_of(self, model_id: str) -> dict[str, Part]:
-        if not model_id.startswith(CHECKED_PREFIX):
-            return {}
-        if model_id not in self._parts:
-            records = await self._models.resolve(model_id)
-            if len(self._parts) >= _MODELS_MAX:
-                self._parts.clear()
-            self._parts[model_id] = parts_by_path(model_id, records)
-        return self._parts[model_id]
+    async def _model(self, model_id: str) -> _Model | None:
+        """Returns a registered model; None for a free label."""
+        if model_id.startswith(CHECKED_PREFIX) and model_id not in self._resolved:
+            records, compiled = await self._models.resolve(model_id), dict[str, CompiledModel]()
+            for key, record in records.items():
+                compiled[key] = compile_model(read_model(record.model), compiled.get)
+            if len(self._resolved) >= _MODELS_MAX:
+                self._resolved.clear()
+            self._resolved[model_id] = _Model(parts_by_path(model_id, records), compiled[model_id])
+        return self._resolved.get(model_id)
 
     async def _twin(self, twin_id: str) -> Twin:
         """Returns a twin whose values may be signed again: another member's node must prove it.

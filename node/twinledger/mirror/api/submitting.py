@@ -14,7 +14,7 @@ from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.ledger import Ledger, relay_only
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
-from twinledger.client.sending.guards import check_operations, lead_warnings
+from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import rejected
 from twinledger.client.sending.transactions import (
     Deliveries,
@@ -22,6 +22,7 @@ from twinledger.client.sending.transactions import (
     check_size,
 )
 from twinledger.client.wire import check_stated_times
+from twinledger.client.writing.doubts import doubts
 from twinledger.client.writing.labels import labels_of
 from twinledger.client.writing.times import stated_times
 from twinledger.consortium.identities import IdentityRecord
@@ -112,7 +113,9 @@ async def post_transaction(
         transaction, author, operations = await asyncio.to_thread(_parse, media_type, content)
         await _guard(mirror.follower.ledger, transaction, operations)
         warnings, height = await _warnings(asker, operations)
-        warnings += tuple(lead_warnings(operations, mirror.follower.ledger.now_us))
+        warnings += tuple(
+            await asyncio.to_thread(doubts, operations, mirror.follower.ledger.now_us)
+        )
         try:
             status = await _send(mirror.follower.ledger, transaction, wait)
         except KeptOut as error:  # it is in no block, so it has no receipt

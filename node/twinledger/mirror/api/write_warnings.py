@@ -17,7 +17,7 @@ from twinledger.mirror.reading import details, model_scope
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.family import abbreviated_by
+from twinledger.rule_text.coverage import mistaken_for
 
 _PARTS_MAX: Final = 32
 """How many properties and series of a transaction are compared, and how many labels."""
@@ -29,7 +29,7 @@ def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[st
     labels = labels_of(operations)[:_PARTS_MAX]
     model_ids = model_scope.parents(view) if labels else {}
     texts: list[str | None] = [
-        label_warning(each, meant) for each in labels if (meant := abbreviated_by(each, model_ids))
+        label_warning(each, meant) for each in labels if (meant := mistaken_for(each, model_ids))
     ]
     twin_of = cache(partial(details.get, view.briefly()))
     for part, times_us in islice(stated_times(operations).items(), _PARTS_MAX):
