@@ -15,6 +15,7 @@ class LedgerWarning(UserWarning):
     """A call is valid, but its effect or its answer is probably not what the caller expects.
 
     With ``warnings.simplefilter("error", LedgerWarning)`` it is raised, before anything is signed.
+    One about a transaction that has taken effect is only displayed, or the receipt would be lost.
     """
 
 
@@ -30,7 +31,7 @@ _registry: Final[dict[Any, Any]] = {}
 """What Python has displayed. Its own registries never forget, and our texts name twins."""
 
 
-def warn(texts: Iterable[str]) -> None:
+def warn(texts: Iterable[str], *, may_raise: bool = True) -> None:
     """Issues each text as a `LedgerWarning`, at the line of the program that called the SDK."""
     for text in texts:
         if receive := _receiver.get():
@@ -39,7 +40,12 @@ def warn(texts: Iterable[str]) -> None:
         if len(_registry) > _REMEMBERED_MAX:
             _registry.clear()
         line = _waiting_line.get() or _calling_line()
-        warnings.warn_explicit(text, LedgerWarning, line.file, line.number, line.module, _registry)
+        try:
+            warnings.warn_explicit(text, LedgerWarning, *line, _registry)
+        except LedgerWarning as warning:
+            if may_raise:
+                raise
+            warnings.showwarning(warning, LedgerWarning, line.file, line.number)
 
 
 @contextmanager

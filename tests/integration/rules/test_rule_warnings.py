@@ -104,6 +104,11 @@ def test_a_missing_right_is_named_on_accepting_buying_and_rejecting(world: World
     assert f"{lack} cell-1" in warned(ledger.rules.accept, "maintenance/plausible@1")
     with pytest.raises(RuleLacksRight, match="grant cell-1 member:maintenance:operator read"):
         ledger.twins.update("cell-1", set={"soh": 99})
+    creation = ops.create_twin("cell-3", model="Cell", set={"soh": 99})
+    with pytest.raises(RuleLacksRight, match="transaction that creates it"):
+        ledger.submit(creation)
+    right = ops.rule("member:maintenance:operator", [Permission.READ])
+    ledger.submit(creation, ops.put_access_rule("cell-3", right))
     ledger.access.grant("cell-1", "member:maintenance:operator", [Permission.READ])
     ledger.twins.update("cell-1", set={"soh": 99})
     assert f"{lack} cell-1" in warned(ledger.access.drop, "cell-1", "member:maintenance:operator")
@@ -148,3 +153,39 @@ def test_samples_that_a_require_misses_warn_without_a_read_for_each_call(
     assert not record(6)
     assert "other samples of level are recorded unchecked" in record(7, 8)
     assert "These samples are older" in record(2)
+
+
+def test_a_private_value_names_the_rules_that_do_not_see_it(world: World):
+    ledger, rule = world.utility, 'rule {} for model "Bike" require !has(torque) || torque < 80'
+    ledger.submit(ops.create_twin("bike", model="Bike"), ops.create_twin("cart"))
+    ledger.rules.add(rule.format("torque"), accept=True)
+    assert not warned(ledger.content.set, "cart", {"torque": 500})
+    assert not warned(ledger.content.set, "bike", {"price": 500})
+    text = warned(ledger.content.set, "bike", {"torque": 500})
+    assert "utility/torque@1 does not see private values" in text
+    text = warned(ledger.rules.add, rule.format("later"), accept=True)
+    assert "does not see reported/torque of bike, which is private" in text
+
+
+def test_retiring_a_target_or_adding_a_second_names_the_rule_that_fails(world: World):
+    ledger = world.utility
+    ledger.submit(*(ops.create_twin(each, model="Frame") for each in ("frame", "old", "new")))
+    rule = 'rule bent for twin "frame" when bent then set bent = true on fork'
+    ledger.rules.add(rule, accept=True)
+    assert not warned(ledger.twins.relate, "frame", "fork", "old")
+    second, retirement = ops.relate("frame", "fork", "new"), ops.retire_twin("old")
+    for operation in (second, retirement):
+        text = warned(ledger.simulate, operation)
+        assert "utility/bent@1 will fail whenever it fires on frame" in text
+    assert not warned(ledger.submit, ops.unrelate("frame", "fork", "old"), second, retirement)
+
+
+def test_a_warning_after_the_effect_is_never_raised(world: World):
+    ledger = world.utility
+    ledger.twins.create("bell")
+    ledger.rules.add('rule ring for twin "bell" when n > 0 then set x = 1 on none', accept=True)
+    with warnings.catch_warnings(record=True, action="error", category=LedgerWarning) as caught:
+        with pytest.raises(LedgerWarning, match="would fail"):
+            ledger.simulate(ops.update_twin("bell", set={"n": 1}))
+        assert ledger.twins.update("bell", set={"n": 1}).committed
+    assert ["utility/ring@1 failed on bell" in str(each.message) for each in caught] == [True]

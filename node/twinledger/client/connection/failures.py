@@ -189,7 +189,8 @@ class RuleLacksRight(Rejected):
         )
         return (
             "Your values may be valid: the rule rejects what it may not read. An admin of the"
-            f" twin's owner can disable the rule, or grant that right: {grant}."
+            f" twin's owner can disable the rule, or grant that right: {grant}. For a new twin,"
+            " put the grant into the transaction that creates it."
         )
 
 

@@ -6,6 +6,6 @@ would make a write wait for certification. They name only rules and models, whic
 what the caller may read of a twin.
 
 Read in this order: ``lookout`` (which operations are examined, and what that may cost), ``known``
-(what it reads and remembers), then ``twin_changes``, ``rule_changes`` and ``new_data``, which find
-the warnings, and ``rights``, which the first two share.
+(what it reads and remembers), then ``twin_changes``, ``rule_changes``, ``targets`` and
+``new_data``, which find the warnings, and ``rights``, which the first three share.
 """

@@ -8,15 +8,19 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.client.models import Models
+from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
 from twinledger.client.rule_checking import all_rules
+from twinledger.client.rule_rights import SAMPLED_TWINS, needs_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
+from twinledger.queries.trace import Direction
 from twinledger.twins.rules.definitions import read_definition
 
 _REMEMBERED_MAX: Final = 10_000
+_TARGET_READS_MAX: Final = 100
 _NAME_LENGTH_MAX: Final = 300
 _SERIES: Final = "telemetry/"
 
@@ -44,7 +48,10 @@ class Known:
         models: Reads models in the same way.
         rules: The versions that some member has accepted, as `refresh` last read them.
         on_series: Each `require` and `when` among them, with each series that it reads.
-        writing: The twins whose samples such a rule may read, by id.
+        on_properties: Each of them with each property that it reads, by section and path.
+        following: Those that act along a relationship, by its name.
+        target_reads_left: How many more twins may be examined for those, until the next `refresh`.
+        writing: The twins whose samples or private values a rule may read, by id.
         creating: The warnings for a new twin, by its owner and its registered model.
     """
 
@@ -53,6 +60,9 @@ class Known:
         self.models = models
         self.rules: Sequence[RuleRecord] = ()
         self.on_series: Sequence[tuple[RuleRecord, str]] = ()
+        self.on_properties: Sequence[tuple[RuleRecord, str]] = ()
+        self.following: Mapping[str, Sequence[RuleRecord]] = {}
+        self.target_reads_left = 0
         self.writing: dict[str, Writing] = {}
         self.creating: dict[tuple[str, str], list[str]] = {}
         self._parents: dict[str, Sequence[str]] = {}
@@ -72,16 +82,30 @@ class Known:
                 return
             started = time.monotonic()
             rules = [each for each in await all_rules(self.reads, None) if each.accepted_by]
-            self._read_at = started
+            self._read_at, self.target_reads_left = started, _TARGET_READS_MAX
             if rules != self.rules:
-                self.rules, self.writing, self.creating = rules, {}, {}
-                self.on_series = [
-                    (each, path.removeprefix(_SERIES))
-                    for each in rules
-                    if each.kind != "derive"
-                    for path in read_definition(each.definition).expression.paths
-                    if path.startswith(_SERIES)
-                ]
+                self._arrange(rules)
+
+    def _arrange(self, rules: Sequence[RuleRecord]) -> None:
+        self.rules, self.writing, self.creating = rules, {}, {}
+        definitions = [(each, read_definition(each.definition)) for each in rules]
+        self.on_series = [
+            (each, path.removeprefix(_SERIES))
+            for each, definition in definitions
+            if each.kind != "derive"
+            for path in definition.expression.paths
+            if path.startswith(_SERIES)
+        ]
+        self.on_properties = [
+            (each, path)
+            for each, definition in definitions
+            for path in definition.paths
+            if not path.startswith(_SERIES)
+        ]
+        self.following = following = dict[str, list[RuleRecord]]()
+        for each in rules:
+            for name in relationships_of(each):
+                following.setdefault(name, []).append(each)
 
     def give_up(self) -> None:
         """Notes a read that failed, so that a stream does not repeat it for each call."""
@@ -109,6 +133,15 @@ class Known:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID, Code.ACCESS_DENIED):
                 raise
             return None
+
+    async def sources(self, twin_id: str) -> list[Twin]:
+        """Returns the first few twins from which a rule may act on this one."""
+        if not (names := sorted(self.following)):
+            return []
+        request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, SAMPLED_TWINS + 1)
+        reached = (await self.reads.trace(request, None)).twins
+        sources = [await self.twin(each.id) for each in reached if each.id != twin_id]
+        return [each for each in sources if each and not each.retired]
 
     async def start_writing(self, twin_id: str) -> Writing:
         """Reads and remembers a twin that this client records to."""
@@ -139,6 +172,11 @@ class Known:
                 ancestry[model_id] = self._parents[model_id]
                 wanted += ancestry[model_id]
         return ancestry
+
+
+def relationships_of(rule: RuleRecord) -> list[str]:
+    """Returns the relationships along which a rule acts."""
+    return sorted({each.relationship for each in needs_of(rule.definition)} - {""})
 
 
 def harmless(name: str) -> str:

@@ -11,25 +11,26 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
-from twinledger.client.rule_warnings import new_data, rule_changes, twin_changes
+from twinledger.client.rule_warnings import new_data, rule_changes, targets, twin_changes
 from twinledger.client.rule_warnings.known import Known
 from twinledger.client.rule_warnings.rights import Outlook
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.client.warning import warn
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _STREAM_AGE_SECONDS: Final = 60.0
-"""For so long, new twins and samples are compared with the rules that were read last."""
+"""For so long, the operations of streams are compared with the rules that were read last."""
 _PIPELINE_AGE_SECONDS: Final = 1.0
 """The same for the other operations in `submit_many`. A single call reads the rules anew."""
 _STREAM_SECONDS_MAX: Final = 2.0
 _CHANGE_SECONDS_MAX: Final = 20.0
 
-_IN_STREAMS: Final = frozenset({"create_twin", "record"})
+_IN_STREAMS: Final = frozenset({"create_twin", "record", "put_content", "relate", "retire_twin"})
 _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
 _EXAMINED: Final = (
     _IN_STREAMS
@@ -107,6 +108,9 @@ class Lookout:
             warnings += await new_data.of_models(known, models)
         for model_id in filter(None, dict.fromkeys(each.create_twin.model for each in examined)):
             warnings += await new_data.of_creation(known, member, model_id)
+        warnings += await targets.of_relationships(known, operations)
+        puts = [each.put_content for each in examined if each.HasField("put_content")]
+        warnings += await new_data.of_private_values(known, puts)
         records = [each.record for each in examined if each.HasField("record")]
         return warnings + await new_data.of_samples(known, records, now_us)
 
@@ -119,7 +123,7 @@ class Lookout:
                 self._known.writing.pop(event.subject, None)
         if receipt.firings:
             outcome = ("would fail", "would take") if simulated else ("failed", "took")
-            warn(
+            texts = (
                 printable(
                     f"The rule {each.rule} {outcome[0]} on {each.twin_id}"
                     f" ({': '.join(filter(None, (each.code, each.detail))) or 'no reason given'})."
@@ -128,6 +132,7 @@ class Lookout:
                 for each in receipt.firings
                 if each.failed
             )
+            warn(texts, may_raise=simulated)
 
     async def of_acceptance(self, member: str, rule: RuleRecord) -> list[str]:
         """Returns the warnings for a member that accepts a version, or has accepted it."""
@@ -143,6 +148,8 @@ def _is_examined(operation: Operation) -> bool:
         return False
     if kind == "create_twin":
         return operation.create_twin.model.startswith(CHECKED_PREFIX)
+    if kind == "put_content":
+        return not is_file(operation.put_content.path)
     if kind == "propose":
         return operation.propose.HasField("remove_member")
     return kind != "put_access_rule" or bool(twin_changes.changed_twin(operation))

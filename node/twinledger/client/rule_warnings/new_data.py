@@ -1,4 +1,4 @@
-"""Warnings for models, twins and samples that accepted rules will not see.
+"""Warnings for models, twins, samples and private values that accepted rules will not see.
 
 Twins and samples come in streams. So their texts name the rule and not the twin, which lets Python
 display each once. A model is read once, and a twin again only if its samples go back in time.
@@ -11,6 +11,7 @@ from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_warnings.known import Known
 from twinledger.rule_text.coverage import left_out, omission
 from twinledger.twins.rules.definitions import overlap
+from twinledger.v1.content_pb2 import PutContent
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.telemetry_pb2 import Record
 
@@ -53,6 +54,23 @@ def _omissions(
         for rule in own
         if (omitted := [e for e in left_out(rule.definition, parents, definitions) if e in wanted])
     ]
+
+
+async def of_private_values(known: Known, puts: Sequence[PutContent]) -> list[str]:
+    """Returns a warning for each rule that reads a property which gets a private value."""
+    warnings, reads_left = [], _TWINS_READ_MAX
+    for put in puts:
+        rules = [rule for rule, path in known.on_properties if overlap(put.path, path)]
+        writing = known.writing.get(put.twin_id)
+        if rules and writing is None and reads_left:
+            reads_left -= 1
+            writing = await known.start_writing(put.twin_id)
+        warnings += [
+            f"The rule {each.id} does not see private values, so for it {put.path} is missing."
+            for each in rules
+            if writing and each.id in writing.rules
+        ]
+    return warnings
 
 
 async def of_samples(known: Known, records: Sequence[Record], now_us: int) -> list[str]:

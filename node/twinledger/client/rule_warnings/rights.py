@@ -1,4 +1,4 @@
-"""Finds what keeps a rule from working on a twin: missing rights, and targets out of its reach."""
+"""Finds what keeps a rule from working on a twin: missing rights, private values, lost targets."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -8,11 +8,12 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_rights import MissingRight, missing_rights, needs_of, visible_policy
-from twinledger.client.rule_warnings.known import Known, harmless
+from twinledger.client.rule_rights import MissingRight, missing_rights, visible_policy
+from twinledger.client.rule_warnings.known import Known, harmless, relationships_of
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access_rules import Permission, read_rule, read_sign_off
+from twinledger.twins.rules.definitions import overlap, read_definition
 
 _SPELLED_OUT_MAX: Final = 8
 
@@ -28,7 +29,12 @@ class Outlook:
 
     async def obstacles(self, rule: RuleRecord, twin: Twin) -> list[str]:
         """Returns a warning for each thing that keeps a rule from working on a twin."""
-        warnings = []
+        paths = read_definition(rule.definition).paths
+        warnings = [
+            f"{rule.id} does not see {harmless(each.path)} of {twin.id}, which is private."
+            for each in twin.contents
+            if not each.erased and any(overlap(each.path, path) for path in paths)
+        ]
         for name in relationships_of(rule):
             targets = [each.target_id for each in twin.relationships if each.name == name]
             failure = f"{rule.id} fails whenever it fires on {twin.id}"
@@ -47,11 +53,6 @@ class Outlook:
             policy = await visible_policy(self._known.reads, twin_id)
             self._policies[twin_id] = policy and _changed(policy, twin_id, self._operations)
         return self._policies[twin_id]
-
-
-def relationships_of(rule: RuleRecord) -> list[str]:
-    """Returns the relationships along which a rule acts."""
-    return sorted({each.relationship for each in needs_of(rule.definition)} - {""})
 
 
 def first_few(warnings: Sequence[str]) -> list[str]:

@@ -1,20 +1,37 @@
 """Warnings for a migration, a transfer or a change of policy: rules that end, start or break."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from twinledger.client import rule_checking
 from twinledger.client.operations import Operation
-from twinledger.client.reading import twin_requests
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_rights import SAMPLED_TWINS
 from twinledger.client.rule_warnings.known import Known, harmless
-from twinledger.client.rule_warnings.rights import Outlook, first_few, relationships_of
+from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.queries.trace import Direction
 from twinledger.rule_text.coverage import same_effect
 from twinledger.v1 import access_pb2
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+
+class Standing(NamedTuple):
+    """What decides which rules bind a twin."""
+
+    id: str
+    owner: str
+    model: str
+
+    def after(self, operations: Sequence[Operation]) -> "Standing":
+        """Returns it as a transaction's migrations and transfers leave it."""
+        owner, model = self.owner, self.model
+        for each in operations:
+            if each.migrate_twin.twin_id == self.id:
+                model = each.migrate_twin.model
+            elif each.transfer_twin.twin_id == self.id:
+                owner = each.transfer_twin.new_owner
+        return Standing(self.id, owner, model)
 
 
 def changed_twin(operation: Operation) -> str:
@@ -36,20 +53,18 @@ async def of_twin(
     twin = await known.twin(twin_id) if known.rules else None
     if twin is None:
         return []
-    after = twin
-    for each in operations:
-        if each.migrate_twin.twin_id == twin_id:
-            after = replace(after, model=each.migrate_twin.model)
-        elif each.transfer_twin.twin_id == twin_id:
-            after = replace(after, owner=each.transfer_twin.new_owner)
+    standing = Standing(twin.id, twin.owner, twin.model)
+    later = standing.after(operations)
+    after = replace(twin, owner=later.owner, model=later.model)
     old, new = known.binding(twin), known.binding(after)
-    warnings = [*_ended_and_started(twin, after, old, new)]
+    definitions = ({each.id: each.definition for each in rules} for rules in (old, new))
+    warnings = [*ended_and_started(standing, later, *definitions)]
     if after.model != twin.model:
         for rule in new:
             warnings += await _misfits(known, rule, after) if rule.definition.twin_id else []
     present, future = Outlook(known, now_us), Outlook(known, now_us, operations)
     obstacles = []
-    for before, then in [(twin, after), *((each, each) for each in await _sources(known, twin))]:
+    for before, then in [(twin, after), *((each, each) for each in await known.sources(twin_id))]:
         for rule in known.binding(then):
             if found := await future.obstacles(rule, then):
                 was_bound = rule in known.binding(before)
@@ -58,24 +73,28 @@ async def of_twin(
     return warnings + first_few(obstacles)
 
 
-def _ended_and_started(
-    twin: Twin, after: Twin, old: Sequence[RuleRecord], new: Sequence[RuleRecord]
+def ended_and_started(
+    twin: Standing,
+    after: Standing,
+    old: Mapping[str, RuleDefinition],
+    new: Mapping[str, RuleDefinition],
 ) -> Iterator[str]:
     """Yields a warning for each rule that ends or starts, unless a copy takes its place."""
     owner, model = harmless(after.owner), harmless(after.model)
     change = "transfer" if after.owner != twin.owner else "migration"
-    for rule in old:
-        if not any(same_effect(rule.definition, each.definition) for each in new):
-            if rule.definition.model not in ("", after.model):
+    for rule_id, rule in old.items():
+        if not any(same_effect(rule, each) for each in new.values()):
+            if rule.model not in ("", after.model):
                 reason = f"it is for exactly {harmless(twin.model)}. To keep it, add and accept a"
                 reason += f" copy for {model}, under another name"
             else:
                 reason = f"{owner} has not accepted it"
-            yield f"The {change} ends the rule {rule.id} ({rule.kind}) for {twin.id}: {reason}."
-    for rule in new:
-        if not any(same_effect(rule.definition, each.definition) for each in old):
-            start = f"The {change} starts the rule {rule.id} ({rule.kind}) for {twin.id}"
-            yield f"{start}: {owner} has accepted it."
+            end = f"The {change} ends the rule {rule_id} ({rule.WhichOneof('kind')})"
+            yield f"{end} for {twin.id}: {reason}."
+    for rule_id, rule in new.items():
+        if not any(same_effect(rule, each) for each in old.values()):
+            start = f"The {change} starts the rule {rule_id} ({rule.WhichOneof('kind')})"
+            yield f"{start} for {twin.id}: {owner} has accepted it."
 
 
 async def _misfits(known: Known, rule: RuleRecord, after: Twin) -> list[str]:
@@ -87,14 +106,3 @@ async def _misfits(known: Known, rule: RuleRecord, after: Twin) -> list[str]:
         stays = f"The rule {rule.id} stays with {after.id}, but does not fit its new model"
         return [f"{stays}: {each.message}" for each in checked.problems[:1]]
     return []
-
-
-async def _sources(known: Known, twin: Twin) -> list[Twin]:
-    """Returns the first few twins from which a rule may act on this one."""
-    names = sorted({name for rule in known.rules for name in relationships_of(rule)})
-    if not names:
-        return []
-    request = twin_requests.trace(twin.id, Direction.UPSTREAM, 1, names, SAMPLED_TWINS + 1)
-    reached = (await known.reads.trace(request, None)).twins
-    sources = [await known.twin(each.id) for each in reached if each.id != twin.id]
-    return [each for each in sources if each and not each.retired]

@@ -23,8 +23,6 @@ from twinledger.client.sending.transactions import (
 )
 from twinledger.client.wire import check_stated_times
 from twinledger.client.writing.doubts import doubts
-from twinledger.client.writing.labels import labels_of
-from twinledger.client.writing.times import stated_times
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
@@ -163,7 +161,7 @@ async def _guard(
 
 
 async def _warnings(asker: Asker, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
-    if not await asyncio.to_thread(lambda: bool(labels_of(operations) or stated_times(operations))):
+    if not await asyncio.to_thread(write_warnings.may_have_any, operations):
         return (), 0
     try:
         return await asker.ask(write_warnings.of_operations, operations)

@@ -1,6 +1,6 @@
 """The warnings for a posted transaction, from what its visitor may read in the mirror."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache, partial
 from itertools import islice
 from typing import Final
@@ -8,20 +8,30 @@ from typing import Final
 from sqlalchemy import select
 
 from twinledger.client.operations import Operation
+from twinledger.client.rule_warnings.twin_changes import Standing, ended_and_started
 from twinledger.client.writing.labels import label_warning, labels_of
 from twinledger.client.writing.times import SERIES, replaced_times, stated_times, time_warning
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import details, model_scope
+from twinledger.mirror.reading import details, model_scope, rules
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.rule_text.coverage import mistaken_for
+from twinledger.twins.rules import records
+from twinledger.twins.rules.definitions import model_scope as scope_of_model
+from twinledger.twins.rules.definitions import twin_scope
+from twinledger.v1.rule_pb2 import RuleDefinition
 
 _PARTS_MAX: Final = 32
-"""How many properties and series of a transaction are compared, and how many labels."""
+"""How many properties and series of a transaction are compared, and how many labels and twins."""
 _TIMES_MAX: Final = 500
+
+
+def may_have_any(operations: Sequence[Operation]) -> bool:
+    """Returns whether `of_operations` has anything to compare."""
+    return bool(labels_of(operations) or stated_times(operations) or _moved_twins(operations))
 
 
 def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
@@ -37,7 +47,33 @@ def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[st
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
             earlier_us = _earlier_times(view, twin_of(part[0]), part[1], times_us)
         texts.append(time_warning(part, times_us, earlier_us))
+    for twin_id in _moved_twins(operations)[:_PARTS_MAX]:
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_MODEL):
+            texts += _changed_rules(view, twin_id, operations)
     return tuple(printable(each) for each in texts if each), view.height
+
+
+def _moved_twins(operations: Sequence[Operation]) -> list[str]:
+    """Returns the twins that get another model or another owner."""
+    return sorted({e.migrate_twin.twin_id or e.transfer_twin.twin_id for e in operations} - {""})
+
+
+def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) -> Iterator[str]:
+    twin = view.twin(twin_id)
+    before = Standing(twin_id, twin.owner, twin.model)
+    after = before.after(operations)
+    return ended_and_started(before, after, _binding(view, before), _binding(view, after))
+
+
+def _binding(view: View, twin: Standing) -> dict[str, RuleDefinition]:
+    definition_of = rules.definitions(view)
+    return {
+        version.id: definition_of(version.id).to_message()
+        for scope in (scope_of_model(twin.model), twin_scope(twin.id))
+        for name in records.load_binding(view.state, twin.owner, scope)
+        for version in rules.get(view, records.split_version_name(name)[0]).versions
+        if version.id == name and version.state == "active"
+    }
 
 
 def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int]) -> list[int]:

@@ -7,6 +7,8 @@ import requests
 
 from tests.integration.mirror.api.rig import Rig, restricted
 from tests.unit.execution.ruling import adopted
+from tests.unit.twins.models.build import model
+from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
@@ -45,12 +47,25 @@ def test_late_and_repeated_values_warn_only_those_who_may_read_the_earlier_ones(
         assert len(post(rig, rig.ledger.sign(late, sample).raw, name).json()["warnings"]) == count
 
 
+def test_a_migration_names_the_rule_that_it_ends_only_to_those_who_see_the_twin(rig: Rig):
+    blind, rule = rig.admit("s-outsider"), 'rule s-cap for model "SKettle" require true'
+    boiler = model("dtmi:utility:SBoiler;1")
+    rig.write(op.register_model(boiler), *adopted(parse_rule(rule)))
+    for twin_id, name in (("s-boiler-1", None), ("s-boiler-2", blind)):
+        rig.write(op.create_twin(twin_id, model="SKettle"), *restricted(twin_id, blind))
+        migration = op.Operation(migrate_twin={"twin_id": twin_id, "model": boiler.id})
+        answer = post(rig, rig.ledger.sign(migration).raw, name).json()
+        ending = f"The migration ends the rule utility/s-cap@1 (require) for {twin_id}"
+        assert [each.startswith(ending) for each in answer["warnings"]] == ([] if name else [True])
+
+
 def test_what_the_sdk_would_not_sign_is_refused_unless_it_is_in_a_block(rig: Rig):
     creation = op.create_twin("s-seconds")
     for time_us, code in ((10**18, "BAD_SAMPLE_TIME"), (1_700_000_000, "BAD_REQUEST")):
         creation.create_twin.observed_at_us = time_us
         assert post(rig, rig.node.transaction(creation)).json()["code"] == code
-    rig.ledger.send(signed := rig.ledger.sign(creation))
+    with pytest.warns(LedgerWarning, match="1970"):
+        rig.ledger.send(signed := rig.ledger.sign(creation))
     assert post(rig, signed.raw).status_code == 200
 
 
