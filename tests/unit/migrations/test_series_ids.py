@@ -196,8 +196,8 @@ def test_a_trigger_on_samples_is_not_dropped_with_the_table(tmp_path):
 
 
 def test_typed_values_are_granted_only_to_readers_of_all_their_sources(server):
-    whole, partial = as_role(server, "reads_all"), as_role(server, "reads_no_series")
-    execute(server, "GRANT SELECT ON properties, series, twins TO reads_all")
+    whole, partial = as_role(server, "reads_series"), as_role(server, "reads_no_series")
+    execute(server, "GRANT SELECT ON properties, series, twins TO reads_series")
     execute(server, "GRANT SELECT ON properties, twins TO reads_no_series")
     migrate(server)
     for name in ("typed_values", "v_typed_values"):
@@ -212,3 +212,53 @@ def test_a_damaged_record_does_not_keep_the_database_from_its_repair(tmp_path, c
     with opened(url) as (database, _):
         assert {each.in_state for each in check(database).findings} == {True}
     assert "mirror check --repair" in caplog.text
+
+
+def test_a_blocked_migration_leaves_the_version_that_the_release_opens(database_url):
+    execute(earlier(database_url, 5), "CREATE TABLE series_ids (own INTEGER)")
+    with refused(Code.DATABASE_MIGRATION_BLOCKED):
+        migrate(database_url)
+    assert ask(database_url, "SELECT schema_version FROM mirror") == [(5,)]
+
+
+def test_a_foreign_key_to_samples_stops_the_migration(database_url):
+    execute(
+        earlier(database_url),
+        """CREATE TABLE remarks (a TEXT, b TEXT, c BIGINT, d BIGINT, e INTEGER,
+        FOREIGN KEY (a, b, c, d, e) REFERENCES Samples)""",
+    )
+    with refused(Code.DATABASE_MIGRATION_BLOCKED) as caught:
+        migrate(database_url)
+    assert "remarks" in caught.value.detail
+
+
+def test_a_view_that_a_new_column_would_break_stops_the_migration(tmp_path):
+    url = earlier(f"sqlite:///{tmp_path}/mirror.sqlite")
+    execute(url, "CREATE TABLE plans AS SELECT * FROM v_totals")
+    execute(url, 'CREATE VIEW "all: ?" AS SELECT * FROM v_totals UNION ALL SELECT * FROM plans')
+    execute(url, "CREATE VIEW for_another_program AS SELECT its_function(1)")
+    with refused(Code.DATABASE_MIGRATION_BLOCKED) as caught:
+        migrate(url)
+    assert "the view all: ?" in caught.value.detail
+    execute(url, 'DROP VIEW "all: ?"')
+    migrate(url)
+
+
+def test_a_publication_of_all_tables_stops_the_migration(server):
+    execute(server, "CREATE PUBLICATION everything FOR ALL TABLES")
+    with refused(Code.DATABASE_MIGRATION_BLOCKED) as caught:
+        migrate(server)
+    assert "the publication everything" in caught.value.detail
+
+
+def test_samples_stay_in_their_tablespace(server):
+    with psycopg.connect(server, autocommit=True) as connection:
+        connection.execute("SET allow_in_place_tablespaces = true")
+        connection.execute("CREATE TABLESPACE large LOCATION ''")
+        connection.execute("ALTER TABLE samples SET TABLESPACE large")
+    migrate(server)
+    moved = """SELECT relname FROM pg_class JOIN pg_tablespace t ON t.oid = reltablespace
+        WHERE spcname = 'large' AND relnamespace = 'public'::regnamespace"""
+    names = {name for (name,) in ask(server, moved)}
+    assert names >= {"sample_rows", "sample_rows_pkey"}
+    assert "typed_values_in_order" not in names

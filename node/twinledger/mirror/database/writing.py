@@ -23,7 +23,7 @@ from twinledger.mirror.database.changes import ChangeRows, Writes
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.history_rows import HistoryRows
-from twinledger.mirror.database.migrations import FORMAT
+from twinledger.mirror.database.migrations import FORMAT, migrated_as
 from twinledger.mirror.database.position import Position, identify, read_label, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.series_ids import store_samples
@@ -217,10 +217,10 @@ class Writer:
         return connection
 
     def _migrate(self, connection: Connection, version: int) -> None:
-        name = self._database.name
+        name, step = self._database.name, partial(self._step, connection)
         try:
             with typed_errors(name):
-                FORMAT.migrate(f"the database {name}", version, partial(self._step, connection))
+                FORMAT.migrate(f"the database {name}", migrated_as(version), step)
         except LedgerError as error:
             obstacle = _OBSTACLES.get(error.code)
             if obstacle is None:

@@ -1,11 +1,11 @@
 """Keeps what users have added to a table that a migration replaces, or refuses the migration.
 
-SQLite has only indexes and triggers to look after. PostgreSQL also binds views and rights to the
-table itself, not to its name.
+PostgreSQL binds views and rights to the table itself. SQLite knows a table only by its name, and
+notices a broken view or foreign key only when that is used.
 """
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, exc, text
@@ -23,8 +23,13 @@ _LOST_WITH_A_TABLE: Final = """
     UNION ALL SELECT 'the rule ' || rulename FROM pg_rewrite WHERE ev_class = to_regclass(:name)
     UNION ALL SELECT 'row-level security' FROM pg_class
         WHERE oid = to_regclass(:name) AND relrowsecurity
-    UNION ALL SELECT 'the publication ' || pubname FROM pg_publication_rel
-        JOIN pg_publication p ON p.oid = prpubid WHERE prrelid = to_regclass(:name)"""
+    UNION ALL SELECT 'the publication ' || pubname FROM pg_publication_tables
+        WHERE schemaname = current_schema() AND tablename = :name"""
+_LOST_WITH_A_SQLITE_TABLE: Final = """
+    SELECT 'the trigger ' || name FROM sqlite_master
+        WHERE type = 'trigger' AND lower(tbl_name) = :name
+    UNION SELECT 'the foreign key of ' || name FROM sqlite_master, pragma_foreign_key_list(name)
+        WHERE type = 'table' AND lower("table") = :name"""
 _VIEWS_ON: Final = """
     SELECT DISTINCT v.oid::regclass::text, pg_get_viewdef(v.oid), array_to_string(reloptions, ', ')
     FROM pg_depend JOIN pg_rewrite r ON classid = 'pg_rewrite'::regclass AND r.oid = objid
@@ -66,14 +71,36 @@ def require_unused(connection: Connection, *names: str) -> None:
             raise _blocked(f"the mirror needs the name {name}")
 
 
-def require_replaceable(connection: Connection, table: str) -> None:
-    """Raises DATABASE_MIGRATION_BLOCKED if a table has what no view can take over."""
-    query = _LOST_WITH_A_TABLE
-    if _is_sqlite(connection):
-        query = """SELECT 'the trigger ' || name FROM sqlite_master
-            WHERE type = 'trigger' AND lower(tbl_name) = :name"""
+def require_replaceable(connection: Connection, table: str, base: str) -> None:
+    """Raises DATABASE_MIGRATION_BLOCKED if a table has what its view of `base` cannot have."""
+    query = _LOST_WITH_A_SQLITE_TABLE if _is_sqlite(connection) else _LOST_WITH_A_TABLE
     if lost := [each for (each,) in _rows(connection, query, table)]:
-        raise _blocked(f"{table} becomes a view, which cannot keep {', '.join(lost)}")
+        advice = f"afterwards use the table {base} in its place"
+        raise _blocked(f"{table} becomes a view, which cannot keep {', '.join(lost)}; {advice}")
+
+
+@contextmanager
+def requiring_valid_views(connection: Connection) -> Iterator[None]:
+    """Raises DATABASE_MIGRATION_BLOCKED if the columns that a block adds break a view.
+
+    SQLite expands a view's ``*`` at each use, and PostgreSQL only once.
+    """
+    valid = _valid_sqlite_views(connection)
+    yield
+    if broken := sorted(valid - _valid_sqlite_views(connection)):
+        names = ", ".join(f"the view {name}" for name in broken)
+        raise _blocked(f"new columns would break {names}; name the columns in place of *")
+
+
+@contextmanager
+def in_tablespace_of(connection: Connection, table: str) -> Iterator[None]:
+    """Puts the tables and indexes that a block creates on the disk that a table was moved to."""
+    query = """SELECT set_config('default_tablespace', spcname, true) FROM pg_tablespace
+        WHERE oid = (SELECT reltablespace FROM pg_class WHERE oid = to_regclass(:name))"""
+    is_moved = not _is_sqlite(connection) and _rows(connection, query, table)
+    yield
+    if is_moved:
+        run(connection, "SET LOCAL default_tablespace TO DEFAULT")
 
 
 def indexes_on(connection: Connection, table: str) -> list[str]:
@@ -146,6 +173,17 @@ def keep_readers_of(connection: Connection, sources: Sequence[str], target: str)
         readers = {g.role for g in grants if g.privilege_type == "SELECT" and not g.column}
         for role in {grant.role for grant in _rows(connection, _GRANTS, target)} - readers:
             run(connection, f"REVOKE ALL ON {target} FROM {role}")
+
+
+def _valid_sqlite_views(connection: Connection) -> set[str]:
+    valid = set[str]()
+    if _is_sqlite(connection):
+        quote = connection.dialect.identifier_preparer.quote_identifier
+        for name in connection.scalars(text("SELECT name FROM sqlite_master WHERE type = 'view'")):
+            with suppress(exc.OperationalError):
+                connection.exec_driver_sql(f"SELECT * FROM {quote(name)} LIMIT 0").close()  # noqa: S608
+                valid.add(name)
+    return valid
 
 
 def _is_sqlite(connection: Connection) -> bool:

@@ -50,12 +50,14 @@ def _mark_retired_twins(connection: Connection) -> None:
 
 def _run(connection: Connection, progress: Progress) -> None:
     # Whatever may be refused comes before the long copies.
-    _mark_retired_twins(connection)
+    with additions.requiring_valid_views(connection):
+        _mark_retired_twins(connection)
     create_typed_values(connection)
     additions.require_unused(connection, "contents_by_path")
     additions.run(connection, "CREATE INDEX contents_by_path ON contents (path)")
     samples, values = connection.exec_driver_sql(_ROWS).one()
-    give_series_ids(connection, lambda done: progress(done, samples + values))
+    with additions.in_tablespace_of(connection, "samples"):
+        give_series_ids(connection, lambda done: progress(done, samples + values))
     fill_typed_values(connection, lambda done: progress(samples + done, samples + values))
 
 

@@ -41,7 +41,7 @@ def give_series_ids(connection: Connection, progress: Callable[[int], None]) -> 
     """Moves the samples to the new tables. Whatever can refuse that does so before the copy."""
     is_sqlite = connection.dialect.name == "sqlite"
     additions.require_unused(connection, "series_ids", "series_ids_by_id", "sample_rows", _OLD)
-    additions.require_replaceable(connection, "samples")
+    additions.require_replaceable(connection, "samples", "sample_rows")
     indexes = additions.indexes_on(connection, "samples")
     for statement in _TABLES:
         additions.create(connection, statement)
