@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Any, Final, TypeVar
 
 from fastapi import Depends, Path, Query, Request
@@ -27,6 +27,8 @@ _NOT_CONDITIONS: Final = frozenset(
 """Parameters of other routes and interfaces. As conditions they would silently match no twin."""
 _COARSE_TIME: Final = re.compile(r"[0-9]{10}|[0-9]{13}")
 """Seconds or milliseconds of this century, which as microseconds lie in early 1970."""
+_COMPACT_DATE: Final = re.compile(r"20[1-9][0-9]((0[1-9]|1[0-2])[0-3][0-9]([0-9]{4}|[0-9]{6})?)?")
+"""A year, or a date without hyphens, which as microseconds lies in 1970 too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +38,12 @@ class Asking:
     Attributes:
         request: The request.
         where: The filter in its parameters, if the route takes one.
+        pinned: The microseconds of parameters such as ``from=now-1h``, for later pages.
     """
 
     request: Request
     where: Filter = EVERY_TWIN
+    pinned: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def mirror(self) -> Mirror:
@@ -110,6 +114,9 @@ def _check_times(request: Request) -> None:
     for name in ("from", "to", "time", "since", "until"):
         if _COARSE_TIME.fullmatch(text := parameters.get(name, "")):
             detail = f"{name}: {text} lies in 1970; in microseconds write {text.ljust(16, '0')}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if _COMPACT_DATE.fullmatch(text):
+            detail = f"{name}: as microseconds {text} lies in 1970; write a date like 2027-03-01"
             raise LedgerError(Code.BAD_REQUEST, detail)
     from_us, to_us = (time_of(name, parameters.get(name)) for name in ("from", "to"))
     if from_us is not None and to_us is not None and from_us > to_us and "tz" not in parameters:
@@ -197,5 +204,8 @@ Since = Annotated[
     ),
 ]
 Until = Annotated[str | None, Query(description="The end by the same clock, which is excluded.")]
+AllColumns = Annotated[
+    bool, Query(description="Add to a file the columns that it leaves out by default.")
+]
 After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]
 Limit = Annotated[int, Query(ge=1, description="The most entries.")]

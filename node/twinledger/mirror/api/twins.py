@@ -18,6 +18,7 @@ from twinledger.mirror.api.answering import (
 )
 from twinledger.mirror.api.asking import (
     FILTERS,
+    AllColumns,
     Asker,
     Asking,
     At,
@@ -85,6 +86,7 @@ async def list_twins(
             examples=["pressure,flow"],
         ),
     ] = None,
+    all_columns: AllColumns = False,
     at: At = None,
 ) -> Response:
     """Returns the twins that match a filter."""
@@ -94,10 +96,16 @@ async def list_twins(
     named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
-    table = (*_OWN_COLUMNS, *_value_columns(paths))
-    return await options.answer(
-        asker, "twins", table, twins.page, asker.where, at=at, sort=sort, columns=paths
-    )
+    table = (*_OWN_COLUMNS, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
+    wanted = {"sort": sort, "columns": paths, "shows_units": all_columns or options.form == "json"}
+    return await options.answer(asker, "twins", table, twins.page, asker.where, at=at, **wanted)
+
+
+def _unit_columns(paths: Sequence[str]) -> list[Column]:
+    def cell(path: str, twin: ListedTwin) -> str:
+        return twin.values[path].unit if path in twin.values else ""
+
+    return [Column(f"{path}:unit", Kind.TEXT, partial(cell, path)) for path in paths]
 
 
 def _value_columns(paths: Sequence[str]) -> list[Column]:

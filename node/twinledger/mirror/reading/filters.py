@@ -35,6 +35,7 @@ _TERM: Final = re.compile(
     r'|"(?P<phrase>[^"]+)"|(?P<word>\S+)'
 )
 _LISTED: Final = re.compile(r'( *"(?:[^"\\]|\\.)*" *|[^,]*),')
+_DIGITS: Final = re.compile(r"[0-9]+")
 _SHORT_WORD: Final = re.compile(r"[!-~]{1,2}")
 SEARCH: Final = "*.contains"
 """The parameter for a word of a search. No path has a star."""
@@ -206,8 +207,8 @@ def _condition(name: str, text: str) -> Condition:
         return Condition(path, operator, (Operand(_truth(name, text)),))
     if operator is Operator.IN:
         return _one_of(path, name, text)
-    operand = _operand(name, text)
     has_order = operator not in (Operator.EQ, Operator.NE, Operator.CONTAINS)
+    operand = _operand(name, text, has_order=has_order)
     if isinstance(operand.value, bool) and has_order:
         raise _refusal(name, "true and false have no order")
     return Condition(path, operator, (operand,))
@@ -224,7 +225,7 @@ def _one_of(path: str, name: str, text: str) -> Condition:
     return Condition(path, Operator.IN, operands, as_path)
 
 
-def _operand(name: str, text: str) -> Operand:
+def _operand(name: str, text: str, *, has_order: bool = False) -> Operand:
     """Reads a number, true, false or a quoted text as JSON. Anything else is a text as it is."""
     try:
         json.loads(text, parse_int=str)  # only the syntax matters here
@@ -233,6 +234,8 @@ def _operand(name: str, text: str) -> Operand:
     try:
         value = json_form.value_from_json(json_form.parse(text))
     except LedgerError as error:
+        if _DIGITS.fullmatch(text) and not has_order:  # beyond 64 bits it can only be a text
+            return Operand(text, text)
         reason = f"{error.message.removesuffix('.')}; a text goes in double quotes"
         raise _refusal(name, reason) from None
     if isinstance(value, str):

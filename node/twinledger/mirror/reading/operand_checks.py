@@ -5,23 +5,26 @@ where to look, so a path whose values are all of the operand's kind costs no fur
 """
 
 import re
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
+from twinledger.client.local_time import Steps
+from twinledger.dtdl.conversion import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt, printable
-from twinledger.mirror.database.typed_values import (
-    Kind,
-    instant_of,
-    typed,
-    typed_text,
-)
+from twinledger.mirror.database.typed_values import Kind, fold, typed, typed_text
 from twinledger.mirror.reading import declarations
-from twinledger.mirror.reading.filters import Condition, Operator
-from twinledger.mirror.reading.predicates import ORDERINGS, Comparison, Predicate
+from twinledger.mirror.reading.filters import Condition, Operand, Operator
+from twinledger.mirror.reading.predicates import (
+    ORDERINGS,
+    Comparison,
+    Predicate,
+    beginning_of,
+    predicate_of,
+)
 from twinledger.mirror.reading.sql import typed_lookups
 from twinledger.mirror.reading.sql.selecting import Selection
 
@@ -33,7 +36,9 @@ _KINDS: Final = {
     Kind.BYTES: ("bytes", "they have only the test exists"),
     Kind.MAP: ("objects", "name a field, like site/town"),
 }
-_DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+_DATE: Final = re.compile(r"[0-9]{4}(-[0-9]{2}){0,2}")
+_CALENDAR: Final = (("year", "1y"), ("month", "1mo"), ("day", "1d"))
+"""What a date stands for, by the number of its hyphens."""
 
 
 def kinds_to_try(scope: Selection, path: str, *, is_empty: bool) -> list[Kind]:
@@ -63,6 +68,8 @@ def of_condition(
     yield from _of_kinds(scope, condition, predicate, is_empty=is_empty)
     if condition.operator in ORDERINGS:
         yield from of_order(scope, path)
+    elif condition.operator is not Operator.CONTAINS:
+        yield from [*_of_enums(scope, condition)] or _of_alternatives(scope, condition)
     if condition.operator not in (Operator.LT, Operator.GTE, Operator.CONTAINS):
         yield from _of_dates(scope, condition)
     if is_empty and condition.operator in (Operator.EQ, Operator.IN):
@@ -77,7 +84,7 @@ def require_units(scope: Selection, selection: Selection) -> None:
             selection.where.conditions, selection.predicates, strict=True
         )
         if any(each.kind is Kind.NUMBER and not each.models for each in predicate.comparisons)
-        and scope.units(predicate.path)
+        and not _is_clear(condition, scope.units(predicate.path))
     }
     rest = scope.having(*(each for each in selection.predicates if each not in unclear))
     for each in unclear.values():
@@ -87,6 +94,13 @@ def require_units(scope: Selection, selection: Selection) -> None:
             )
             detail = f"{each.path} is in {' and in '.join(units)}; name the unit, as in {example}"
             raise LedgerError(Code.UNIT_MISMATCH, detail)
+
+
+def _is_clear(condition: Condition, units: Collection[str]) -> bool:
+    """Returns whether a bare number means the same in some units, as 0 does but for degrees."""
+    if any(each.value != 0 for each in condition.operands):
+        return not units
+    return not any((conversion(each, "kelvin") or SAME).offset for each in units)
 
 
 def of_order(scope: Selection, path: str) -> Iterator[str]:
@@ -113,7 +127,7 @@ def _of_kinds(
     if not others:
         return
     names = " and ".join(_KINDS[kind][0] for kind in others)
-    operand = excerpt(",".join(each.text for each in condition.operands))
+    operand = _written(condition.operands)
     advice = _KINDS[min(others)][1]
     if condition.operator is Operator.CONTAINS:
         advice = "contains is for texts and lists"
@@ -133,23 +147,67 @@ def _of_kinds(
     yield f"The {names} at {path} cannot be compared with {operand}, and {effect}; {advice}."
 
 
+def _of_enums(scope: Selection, condition: Condition) -> Iterator[str]:
+    """Yields a warning for operands that neither an enum nor a twin has."""
+    path = condition.path
+    declared = declarations.of_path(scope.view, path, scope.models)
+    enums = [each for each in declared if each.names]
+    known = {fold(str(word)) for each in enums for pair in each.names for word in pair}
+    unknown = tuple(each for each in condition.operands if fold(each.text) not in known)
+    if not enums or not unknown:
+        return
+    holders = scope.having(Predicate(path))
+    used = next((e for e in enums if replace(holders, models=declared[e]).count(1)), None)
+    if used and not scope.having(predicate_of(_one_of(path, unknown), declared)).count(1):
+        names = printable(", ".join(dict(used.names)), 200)
+        yield f"{_written(unknown)} is no value of {path}; its model names {names}."
+
+
+def _of_alternatives(scope: Selection, condition: Condition) -> Iterator[str]:
+    """Yields a warning for those operands of `in` that fit no value, if others do."""
+    path, by_kinds = condition.path, defaultdict[tuple[Comparison, ...], list[Operand]](list)
+    declared = declarations.of_path(scope.view, path, scope.models)
+    for operand in condition.operands:
+        meaning = predicate_of(_one_of(path, [operand]), declared)
+        by_kinds[_whatever_operand(meaning.comparisons)].append(operand)
+    if len(by_kinds) == 1:
+        return
+    unfit = [each for each in by_kinds if not scope.having(Predicate(path, each)).count(1)]
+    if 0 < len(unfit) < len(by_kinds):
+        operands = _written(operand for each in unfit for operand in by_kinds[each])
+        yield f"{operands} cannot be compared with any value at {path}."
+
+
+def _one_of(path: str, operands: Iterable[Operand]) -> Condition:
+    return Condition(path, Operator.IN, tuple(operands))
+
+
+def _written(operands: Iterable[Operand]) -> str:
+    return excerpt(",".join(each.text for each in operands))
+
+
 def _whatever_operand(comparisons: Iterable[Comparison]) -> tuple[Comparison, ...]:
     return tuple(each._replace(operator=Operator.EXISTS, operands=()) for each in comparisons)
 
 
 def _of_dates(scope: Selection, condition: Condition) -> Iterator[str]:
-    """Yields a warning if a date was given for a day, on which twins have later times."""
+    """Yields a warning if a day, month or year was given, in which twins have later times."""
     path = condition.path
-    for text in (each.text for each in condition.operands):
-        if _DATE.fullmatch(text) and (start_us := instant_of(text)) is not None:
+    for text in dict.fromkeys(e.value for e in condition.operands if isinstance(e.value, str)):
+        if _DATE.fullmatch(text) and (start_us := beginning_of(text)) is not None:
+            word, length = _CALENDAR[text.count("-")]
+            ends = zip(
+                (Operator.GT, Operator.LT), Steps.parse(length).around(start_us), strict=True
+            )
             within = (
                 Predicate(path, (Comparison(Kind.TIME, operator, (typed(Timestamp(us)),)),))
-                for operator, us in ((Operator.GT, start_us), (Operator.LT, start_us + DAY_US))
+                for operator, us in ends
             )
             if scope.having(*within).count(1):
+                day = "" if word == "day" else " of its first day"
                 yield (
-                    f"{text} means 00:00 UTC, and {path} has later times of that day. "
-                    "For whole days, use gte with the first day and lt with the day after the last."
+                    f"{text} means 00:00 UTC{day}, and {path} has later times of that {word}. For"
+                    f" whole {word}s, use gte with the first and lt with the one after the last."
                 )
                 return
 

@@ -7,8 +7,8 @@ from typing import Any
 from sqlalchemy import literal, select
 
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.mirror.reading import units
 from twinledger.mirror.reading.answers import Value
-from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.sql import fetching, typed_lookups
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
@@ -49,7 +49,9 @@ def of_twin(view: View, twin_id: str, path: str, time_us: int | None) -> Value |
     moment, twin_id = Moment.of(view, time_us), view.twin(twin_id).twin_id
     value = of_twins(moment, [twin_id], path).get(twin_id)
     model = view.scalar(select(moment.field(literal(twin_id), "model"))) or ""
-    return value and Models(view).described(model, value)
+    if value is None:
+        return None
+    return units.as_written(view, {twin_id: units.models_of(view).described(model, value)})[twin_id]
 
 
 def _field(whole: Value, field: str, value: CanonicalValue) -> Value:

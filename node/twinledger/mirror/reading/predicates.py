@@ -115,6 +115,11 @@ def predicate_of(condition: Condition, declared: Declared) -> Predicate:
     return Predicate(path, tuple(comparisons), negated=wanted is Operator.NE)
 
 
+def beginning_of(text: str) -> int | None:
+    """Returns the first microsecond of a year, month, day or hour of UTC, such as ``2027-03``."""
+    return instant_of(text + _YEAR_START[len(text) :])
+
+
 def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
     """Yields what an operand means whatever the model is."""
     if not isinstance(text := operand.value, str):
@@ -127,7 +132,7 @@ def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
     if instant_us is None or operand.is_quoted or not is_ordering:
         yield typed_text(text)
     if is_ordering and _PARTIAL_TIME.fullmatch(text):
-        instant_us = instant_of(text + _YEAR_START[len(text) :])
+        instant_us = beginning_of(text)
     if instant_us is not None:
         yield typed(Timestamp(instant_us))
 

@@ -11,11 +11,10 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import path_values, warnings
-from twinledger.mirror.reading.answers import ListedTwin, Page, Point, is_series
+from twinledger.mirror.reading import path_values, units, warnings
+from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
-from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -38,6 +37,7 @@ def page(
     columns: Sequence[str] = (),
     limit: int = 100,
     after: str | None = None,
+    shows_units: bool = True,
 ) -> Page[ListedTwin]:
     """Returns a page of twins.
 
@@ -49,6 +49,7 @@ def page(
         columns: The paths whose values are wanted.
         limit: The size of the page.
         after: The previous page's `next`.
+        shows_units: Whether the reader gets the unit of each value.
 
     Raises:
         LedgerError: BAD_FILTER, BAD_CURSOR, BAD_REQUEST or UNIT_MISMATCH.
@@ -65,7 +66,22 @@ def page(
         return paging.page(items, last)
     blank = [path for path in columns if not items or any(path not in t.values for t in items)]
     notes = warnings.of_list(view, where, sort.removeprefix("-"), blank, is_empty=not items)
-    return replace(paging.page(items, last), warnings=notes)
+    notes += tuple(warnings.of_bare_columns(view, where, () if shows_units else columns))
+    return replace(paging.page(items, last), warnings=(*notes, *_earlier_unit(view, items)))
+
+
+def _earlier_unit(view: View, twins: Sequence[ListedTwin]) -> Iterator[str]:
+    """Yields a warning if a migration left a listed value in the unit of an earlier model."""
+    for twin in twins:
+        for path, value in twin.values.items():
+            if value.unit and value.unit != (
+                unit := units.models_of(view).unit(twin.model, value.key)
+            ):
+                yield (
+                    f"{twin.id} has {path} in {value.unit}, from an earlier model. Filters and"
+                    f" sorting read it as {unit} until it is written again."
+                )
+                return
 
 
 def following(view: View, where: Filter, after_id: str, limit: int) -> list[ListedTwin]:
@@ -148,20 +164,20 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
 
 
 def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:
-    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), Models(view)
+    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), units.models_of(view)
     fields = [
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
         for name in ("model", "owner", "retired")
     ]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
-    by_path = {path: path_values.of_twins(moment, ids, path) for path in columns}
+    by_path = dict[str, dict[str, Value]]()
+    for path in columns:
+        values = path_values.of_twins(moment, ids, path).items()
+        described = {each: models.described(rows[each][1], value) for each, value in values}
+        by_path[path] = units.as_written(view, described)
     for twin_id in ids:
         version, model, owner, retired = rows[twin_id]
-        chosen = {
-            path: models.described(model, values[twin_id])
-            for path, values in by_path.items()
-            if twin_id in values
-        }
+        chosen = {path: values[twin_id] for path, values in by_path.items() if twin_id in values}
         rights.confirm(view, twin_id, (path_values.stored(each).key for each in chosen.values()))
         yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen)

@@ -2,7 +2,7 @@
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -12,6 +12,7 @@ from sqlalchemy import func, select
 from twinledger.dtdl.conversion import SAME, Conversion, conversion, unit_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import Models
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
@@ -61,6 +62,17 @@ def eras_of(view: View, twin_id: str, key: str) -> list[Era]:
     """Returns the units that one twin has had at a key: at least one, which may be empty."""
     eras = eras_by_twin(view, [twin_id], key).get(twin_id)
     return eras or [Era(0, 0, models_of(view).unit(view.twin(twin_id).model, key))]
+
+
+def as_written(view: View, values: Mapping[str, Value]) -> dict[str, Value]:
+    """Replaces the units of twins' present models by those in which their values were written."""
+    result = dict(values)
+    for key in {each.key for each in values.values() if each.unit}:
+        twin_ids = [twin_id for twin_id, each in values.items() if each.unit and each.key == key]
+        for twin_id, eras in eras_by_twin(view, twin_ids, key).items():
+            if len(eras) > 1 and (version := values[twin_id].version) is not None:
+                result[twin_id] = replace(values[twin_id], unit=eras[index_at(eras, version)].unit)
+    return result
 
 
 def index_at(eras: Sequence[Era], number: int, field: str = "version") -> int:

@@ -34,7 +34,9 @@ _HINTS: Final = {
 }
 
 
-def of_filter(view: View, where: Filter, *paths: str, is_empty: bool) -> tuple[str, ...]:
+def of_filter(
+    view: View, where: Filter, *paths: str, is_empty: bool, within: Sequence[str] | None = None
+) -> tuple[str, ...]:
     """Returns the warnings for an answer about a filter's twins.
 
     Args:
@@ -42,12 +44,13 @@ def of_filter(view: View, where: Filter, *paths: str, is_empty: bool) -> tuple[s
         where: The filter.
         paths: The properties or series whose history the question reads, as a ranking does.
         is_empty: Whether the answer has no twin.
+        within: If not None, the filter chose among these twins only.
 
     Raises:
         LedgerError: BAD_FILTER or UNIT_MISMATCH.
     """
     scope = _scope(view, where)
-    notes = [*_of_filter(view, where, is_empty=is_empty)]
+    notes = [*_of_filter(view, where, is_empty=is_empty, within=within)]
     for path in paths:
         notes += _of_unknown(scope, path)
         table = alias(schema.typed_values, "warnings")
@@ -74,6 +77,13 @@ def of_list(
     return _finished(notes)
 
 
+def of_bare_columns(view: View, where: Filter, paths: Iterable[str]) -> Iterator[str]:
+    """Yields a warning for each column whose numbers mislead without their units."""
+    for path in paths:
+        if units := Selection.of(view, where).units(path):
+            yield f"The column {path} mixes {' and '.join(units)}; all_columns=true adds the units."
+
+
 def _finished(notes: Iterable[str]) -> tuple[str, ...]:
     return tuple(printable(each, _LENGTH_MAX) for each in dict.fromkeys(notes))
 
@@ -82,7 +92,9 @@ def _scope(view: View, where: Filter) -> Selection:
     return Selection.of(view, replace(where, conditions=()))
 
 
-def _of_filter(view: View, where: Filter, *, is_empty: bool) -> Iterator[str]:
+def _of_filter(
+    view: View, where: Filter, *, is_empty: bool, within: Sequence[str] | None = None
+) -> Iterator[str]:
     selection, scope = Selection.of(view, where), _scope(view, where)
     if where.model:
         yield from _of_model(view, where.model, subtypes=where.subtypes, is_empty=is_empty)
@@ -96,7 +108,7 @@ def _of_filter(view: View, where: Filter, *, is_empty: bool) -> Iterator[str]:
             _scope(view, replace(where, words=())), table.twin_id, table.key, table.position < 0
         ):
             yield f"Of a large list or object, at most the first {ITEMS_MAX:,} items are searched."
-    operand_checks.require_units(scope, selection)
+    operand_checks.require_units(replace(scope, within=within), selection)
     meanings = zip(where.conditions, selection.where.conditions, selection.predicates, strict=True)
     for written, condition, predicate in meanings:
         path = condition.path
@@ -124,12 +136,14 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
         return
     advice = "add subtypes=true to include them"
     if not (meant := abbreviated_by(name, registered)):
-        yield f"Twins of subtypes and later versions are left out: {_some(left_out)}; {advice}."
+        yield f"Twins of subtypes and later versions are left out: {some_of(left_out)}; {advice}."
     elif is_empty and name not in used and used.keys() & meant:
-        detail = f"no twin has the model {excerpt(name)}, but some have {_some(left_out)}; {advice}"
+        detail = (
+            f"no twin has the model {excerpt(name)}, but some have {some_of(left_out)}; {advice}"
+        )
         raise LedgerError(Code.BAD_FILTER, printable(detail, _LENGTH_MAX))
     else:
-        yield f"{name} is a free label here. Twins of {_some(left_out)} are left out; {advice}."
+        yield f"{name} is a free label here. Twins of {some_of(left_out)} are left out; {advice}."
 
 
 def _of_unknown(scope: Selection, path: str) -> Iterator[str]:
@@ -200,6 +214,7 @@ def _has_row(scope: Selection, twin_id: Sql, key: Sql, where: Sql) -> bool:
     return scope.view.row(query.where(rights.reads(scope.view, twin_id, key)).limit(1)) is not None
 
 
-def _some(models: Collection[str]) -> str:
-    more = len(models) - _NAMED_MAX
-    return ", ".join(sorted(models)[:_NAMED_MAX]) + (f" and {more:,} more" if more > 0 else "")
+def some_of(names: Collection[str]) -> str:
+    """Returns the first of some names, and how many more there are."""
+    more = len(names) - _NAMED_MAX
+    return ", ".join(sorted(names)[:_NAMED_MAX]) + (f" and {more:,} more" if more > 0 else "")

@@ -74,7 +74,7 @@ def test_a_bare_path_means_a_property_or_else_a_series_and_a_section_means_only_
         [("flow.ge", "5")],
         [("flow", "NaN")],
         [("flow", "1e999")],
-        [("flow", "9" * 30)],
+        [("flow.gt", "9" * 30)],
         [("flow", "[1]")],
         [("flow", '"\\ud800"')],
         [("flow", "x" * 1_001)],

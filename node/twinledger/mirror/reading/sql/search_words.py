@@ -16,6 +16,8 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 
 _SERIAL_NUMBER: Final = re.compile(r"[1-9][0-9]{4,18}")
+_DATED: Final = re.compile(r"[0-9]{4}-[0-9]{2}")
+"""Only a word that begins like this is sought in times, or each number would be in most twins."""
 
 
 def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
@@ -45,14 +47,16 @@ def candidates(view: View, word: str, few: int) -> Select[Any] | None:
 
 
 def _is_in_row(word: str, table: FromClause) -> Sql:
-    test = and_(table.c.folded.contains(fold(word), autoescape=True), table.c.instant_us.is_(None))
+    test = table.c.folded.contains(fold(word), autoescape=True)
+    if not _DATED.match(word):
+        test = and_(test, table.c.instant_us.is_(None))
     if number := _serial_number(word):
         test = or_(test, table.c.int64 == number)
     return and_(test, ~table.c.key.startswith(SERIES_PREFIX))
 
 
 def _is_in_item(word: str, item: Item) -> bool:
-    if item.value.kind is Kind.TEXT:
+    if item.value.kind is Kind.TEXT or (item.value.folded and _DATED.match(word)):
         return fold(word) in str(item.value.folded)
     return item.value.int64 is not None and item.value.int64 == _serial_number(word)
 
