@@ -21,7 +21,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.graphs.answers import Cut, Scope
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
@@ -82,8 +82,11 @@ class Search:
     def walk(self, start: str, direction: Direction, until: str | None = None) -> Self:
         """Follows relationships from a twin, to the scope's limits or the level of `until`."""
         self.require(start)
-        self.depths[start] = 0
-        level = [start]
+        return self.spread([start], direction, until)
+
+    def spread(self, level: Sequence[str], direction: Direction, until: str | None = None) -> Self:
+        """Like `walk`, from several twins that the reader may see."""
+        self.depths = dict.fromkeys(level, 0)
         for depth in range(1, self.scope.steps + 1):
             level = self._take(self.leaving(level, direction), depth)
             if not level or self.cut or until in self.depths:
@@ -111,13 +114,27 @@ class Search:
         used = {name for _, name, _ in self.leaving([twin_id], Direction.DOWN)}
         return tuple(sorted(used)[: answers.NAMES_MAX])
 
-    def supplied_from_outside(self) -> set[str]:
-        """Returns the twins to which a relationship leads that the search did not follow."""
+    def arriving(self) -> list[Edge] | None:
+        """Returns the relationships to its twins that it did not follow; None if time ran out."""
         self._deadline = time.monotonic() + answers.SECONDS_MAX
-        arriving = self.leaving(sorted(self.depths), Direction.UP)
-        supplied = {edge[_TARGET] for edge in arriving if edge not in self.edges}
-        # Without time to look at every twin, none can be said to have no other supplier.
-        return set(self.depths) if self._late() else supplied
+        edges = [e for e in self.leaving(sorted(self.depths), Direction.UP) if e not in self.edges]
+        return None if self._late() else edges
+
+    def has_retired_source(self) -> bool:
+        """Returns whether any relationship that counts leaves a twin that is retired."""
+        twin = alias(schema.twins, "retired_source").c
+        sources = select(twin.twin_id).where(twin.retired, self._is_retired(twin.twin_id))
+        current = self._current().where(_TABLE.c.source_id.in_(sources))
+        former = self._visible(chain.from_iterable(self._former.values()))
+        return bool(
+            self.view.row(current.limit(1)) or self.retired([edge[_SOURCE] for edge in former])
+        )
+
+    def has_name(self, name: str) -> bool:
+        """Returns whether any relationship that counts has a name."""
+        former = self._visible(chain.from_iterable(self._former.values()))
+        current = self._current().where(_TABLE.c.name == name)
+        return bool(self.view.row(current.limit(1))) or any(e[_NAME] == name for e in former)
 
     def models(self, twin_ids: Sequence[str]) -> dict[str, str]:
         """Returns the models of twins."""

@@ -14,7 +14,7 @@ import networkx as nx
 
 from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.graphs.answers import Graph, Part, Question, Scope
+from twinledger.mirror.graphs.answers import TWINS_MAX, Graph, Part, Question, Scope
 from twinledger.mirror.graphs.loading import Direction, Search
 from twinledger.mirror.reading import twins, warnings
 from twinledger.mirror.reading.filters import Filter
@@ -51,18 +51,49 @@ def impact(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
     They are downstream of it, and no twin that is not can reach them except through it. If the
     scope names no relationships, supply is whatever the failed twin's own are called: otherwise a
     sensor that measures a twin would count as its second supplier. A cut answer may lack twins.
-    A retired twin neither supplies, nor passes on, nor loses anything.
+    A retired twin neither supplies, nor passes on, nor loses anything, and a twin that only retired
+    ones supply is no supplier.
     """
     scope = replace(scope, skip_retired=True)
     if not scope.names:
         scope = replace(scope, names=Search(view, scope).names_leaving(twin_id))
     search = Search(view, scope).walk(twin_id, Direction.DOWN)
-    supplied = search.supplied_from_outside() - {twin_id}
+    arriving = search.arriving()
+    if arriving is None:  # then no twin can be said to have no other supplier
+        return _answer(Question.IMPACT, twin_id, search, {twin_id})
+    suppliers = {source for source, _, target in arriving if target != twin_id}
+    dry, notes = _unsupplied(view, scope, suppliers - search.depths.keys())
+    supplied = {target for source, _, target in arriving if source not in dry} - {twin_id}
     remaining = _network_of(search)
     remaining.remove_node(twin_id)
-    for layer in nx.bfs_layers(remaining, sorted(supplied)):
-        supplied.update(layer)
-    return _answer(Question.IMPACT, twin_id, search, search.depths.keys() - supplied)
+    supplied = _reached(remaining, supplied)
+    answer = _answer(Question.IMPACT, twin_id, search, search.depths.keys() - supplied)
+    return replace(answer, warnings=(*answer.warnings, *notes))
+
+
+def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str], tuple[str, ...]]:
+    """Returns those of some twins that have lost their supply to retirements, and warnings."""
+    if not twin_ids:
+        return set(), ()
+    search = Search(view, Scope(scope.names, twins=TWINS_MAX, time_us=scope.time_us))
+    if not search.has_retired_source():
+        return set(), ()
+    if search.spread(sorted(twin_ids), Direction.UP).cut:
+        text = "too much lies upstream to tell if only retired twins supply their other suppliers"
+        return set(), (f"Twins may be missing: {text}.",)
+    upstream, retired = _network_of(search), search.retired([*search.depths])
+    affected = _reached(upstream, retired)
+    upstream.remove_nodes_from(retired)
+    dry = twin_ids - _reached(upstream, set(upstream) - affected)
+    text = (
+        f"These twins supply nothing, as only retired twins supply them: {warnings.some_of(dry)}."
+    )
+    return dry, (text,) if dry else ()
+
+
+def _reached(network: _Network, starts: Collection[str]) -> set[str]:
+    """Returns some twins, and all that are downstream of them."""
+    return set[str]().union(*nx.bfs_layers(network, sorted(starts)))
 
 
 def shortest_path(
@@ -160,6 +191,24 @@ def answer(
     Raises:
         LedgerError: BAD_REQUEST if the question needs a twin or a target that is not given.
     """
+    graph = _chosen(view, question, twin_id, scope, target_id, backwards=backwards)
+    if unused := set(scope.names) - {each.name for each in graph.relationships}:
+        search = Search(view, replace(scope, skip_retired=False))
+        if unknown := next((each for each in sorted(unused) if not search.has_name(each)), None):
+            warning = f"No relationship that you may see is called {unknown}."
+            return replace(graph, warnings=(*graph.warnings, warning))
+    return graph
+
+
+def _chosen(
+    view: View,
+    question: Question,
+    twin_id: str | None,
+    scope: Scope,
+    target_id: str | None,
+    *,
+    backwards: bool,
+) -> Graph:
     if question is Question.NETWORK:
         return network(view, scope)
     if question is Question.CYCLES:
@@ -202,10 +251,11 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
         raise LedgerError(
             Code.BAD_REQUEST, "a filter tests the values of a block: use at, not time"
         )
-    kept = twins.among(view, where, [twin.id for twin in graph.others])
+    reached = [twin.id for twin in graph.others]
+    kept = twins.among(view, where, reached)
     links = (each for each in graph.relationships if {each.source_id, each.target_id} <= kept)
     chosen = (twin for twin in graph.twins if twin.id in kept)
-    notes = (*graph.warnings, *warnings.of_filter(view, where, is_empty=not kept))
+    notes = (*graph.warnings, *warnings.of_filter(view, where, is_empty=not kept, within=reached))
     return replace(graph, twins=tuple(chosen), relationships=tuple(links), warnings=notes)
 
 

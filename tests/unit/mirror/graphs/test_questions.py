@@ -12,7 +12,7 @@ from sqlalchemy import event
 from tests.lengths import only_full
 from tests.postgres import empty_database
 from tests.unit.ledger.refusals import refused
-from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, ask, build
+from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, build, hide
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
@@ -53,6 +53,34 @@ def test_impact_spares_the_twins_that_have_another_supply(plant: Mirrored) -> No
     assert others(ask(plant, questions.impact, "pump-b")) == ""
     assert others(ask(plant, questions.impact, "pump-a", Scope(("feeds", "measures")))) == ""
     assert others(ask(plant, questions.impact, "house")) == ""
+
+
+def test_a_twin_that_only_retired_ones_supply_is_no_supplier(
+    database_url: str, monkeypatch
+) -> None:
+    pairs = "old>pipe pipe>ring ring>pipe ring>hall new>hall old>spur well>spur spur>farm new>farm"
+    links = [pair.split(">") for pair in pairs.split()]
+    with Mirrored(database_url) as mirrored:
+        mirrored.run(*map(op.create_twin, sorted({end for link in links for end in link})))
+        mirrored.run(*(op.relate(source, "feeds", target) for source, target in links))
+        mirrored.run(op.retire_twin("old"))
+        admit_guest(mirrored)
+        hide(mirrored, "old")
+        for height in (None, 3):
+            impact = ask(mirrored, questions.impact, "new", height=height)
+            assert (others(impact), impact.cut) == ("hall", None)
+            assert "only retired twins supply them: ring" in impact.warnings[0]
+        for unaware in ({"height": 2}, {"by": GUEST}):
+            impact = ask(mirrored, questions.impact, "new", **unaware)
+            assert (others(impact), impact.warnings) == ("", ())
+        monkeypatch.setattr(answers, "RELATIONSHIPS_MAX", 2)
+        assert "may be missing" in ask(mirrored, questions.impact, "new").warnings[0]
+
+
+def test_a_relationship_that_no_twin_has_gets_a_warning(plant: Mirrored) -> None:
+    scope = Scope(("contains", "feed"))
+    (warning,) = ask(plant, questions.answer, Question.DOWNSTREAM, "well", scope).warnings
+    assert warning == "No relationship that you may see is called feed."
 
 
 def test_a_path_follows_the_arrows_unless_it_may_go_backwards(plant: Mirrored) -> None:

@@ -11,10 +11,13 @@ from tests.unit.execution.chain import MAKER, signer
 from tests.unit.mirror.mirrored import Mirrored
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
+from twinledger.client.records.twins import TracedTwin
 from twinledger.dtdl.parser import parse as parse_models
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.roles import Role
+from twinledger.mirror.graphs import questions
+from twinledger.mirror.graphs.answers import Graph, Question, Scope
 from twinledger.mirror.reading import ranking, twins
 from twinledger.mirror.reading.filters import parse
 from twinledger.mirror.reading.view import View
@@ -29,6 +32,12 @@ STATUS = {
         {"name": "used", "displayName": "Second life", "enumValue": 2},
     ],
 }
+STATE = {
+    "@type": "Enum",
+    "valueSchema": "string",
+    "enumValues": [{"name": "running", "enumValue": "RUN"}, {"name": "off", "enumValue": "OFF"}],
+}
+ICCID = "89490200001234567890"
 
 
 def interface(model_id, *contents, **more):
@@ -56,10 +65,12 @@ MODELS = [
         *(prop("serial", "string"), prop("due", "dateTime"), prop("status", STATUS)),
         *(prop("lots", {"@type": "Array", "elementSchema": "string"}), prop("unused", "long")),
         *(measured("temp", "Temperature", "degreeCelsius"), measured("size", "Length", "metre")),
-        prop("pause", "duration"),
+        *(prop("pause", "duration"), prop("state", STATE), measured("power", "Power", "watt")),
     ),
     interface(
-        LATER, measured("temp", "Temperature", "degreeFahrenheit"), measured("size", "Mass", "gram")
+        LATER,
+        *(measured("temp", "Temperature", "degreeFahrenheit"), measured("size", "Mass", "gram")),
+        measured("power", "Power", "kilowatt"),
     ),
     interface(BLOWER, extends=FAN),
 ]
@@ -68,11 +79,14 @@ TWINS: dict[str, tuple[str, Any]] = {
     "b": (FAN, {"serial": "1.10", "due": Timestamp(1620093600000000), "status": 2, "temp": 40}),
     "c": (BLOWER, {"serial": "SN00007", "due": "2091-01-01T00:00:00Z", "temp": 30, "size": 1}),
     "d": (LATER, {"temp": 86, "size": 2}),
-    "e": (LATER, {"temp": 50.1}),
-    "f": (FAN, {"lots": ["7", "8"], "pause": "PT5M"}),
+    "e": (LATER, {"temp": 50.1, "power": 2}),
+    "f": (FAN, {"lots": ["7", "8"], "pause": "PT5M", "state": "RUN", "power": 0, "serial": ICCID}),
     "g": ("Fan", {"code": "42", "level": 5, "site": {"town": "Ölbronn", "floor": 2}, "flow.in": 3}),
     "h": ("", {"level": "n/a", "site/town": "Aalen", "sim": 8900100000000000001, "mode": "now"}),
-    "i": ("", {"wave": {"points": list(range(2_000)), "rate": 50}, "codes": [15, 7]}),
+    "i": (
+        "",
+        {"wave": {"points": list(range(2_000)), "rate": 50}, "codes": [15, 7], "lot": "2024-10-01"},
+    ),
 }
 
 
@@ -130,6 +144,10 @@ def ask(mirrored, query, reader="utility/admin"):
         ("*.contains=8900100000000000001", "h"),
         ("wave/rate=50", "i"),
         ("unused=1", ""),
+        ("state.in=off,OFF", ""),
+        ("power.gt=0", "e"),
+        (f"serial={ICCID}", "f"),
+        ("*.contains=2024-10-01", "i"),
     ],
 )
 def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
@@ -150,6 +168,11 @@ def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
         ("code=42", "", "in double quotes"),
         ("site/town=aalen", "", "in another case"),
         ("due.lte=2021-05-04", "", "means 00:00 UTC"),
+        ("due.lte=2021-05", "", "later times of that month"),
+        ("state=runing", "", "'runing' is no value of state; its model names running, off"),
+        ("state.ne=runing", "f", "'runing' is no value of state"),
+        ("status.in=new,usd", "a", "'usd' is no value of status"),
+        ("sim.in=8900100000000000001,x", "h", "'x' cannot be compared"),
         ("pause.gt=PT10M", "f", "compared as texts"),
         ("size.gt=1cm", "c", "The numbers at size cannot be compared"),
         ("flow.in=3", "g", "is read as a path"),
@@ -179,6 +202,7 @@ def test_a_doubtful_question_gets_a_warning_beside_its_answer(mirrored, query, i
         ("status=usd", "BAD_FILTER", "new, used, second life"),
         ("temp.gt=5bar", "BAD_FILTER", "with a unit"),
         ("temp.gt=35", "UNIT_MISMATCH", "temp.gt=35degreeCelsius"),
+        ("temp.gt=0", "UNIT_MISMATCH", "name the unit"),
         ("sort=size", "UNIT_MISMATCH", "gram and in metre"),
     ],
 )
@@ -192,6 +216,7 @@ def test_no_answer_warning_or_refusal_tells_of_a_hidden_value(mirrored):
     for query, ids in {
         "level.gt=1": "g",
         "temp.gt=5": "a",
+        "state=runing": "",
         "due.lt=tomorrow": "",
         "*.contains=58213": "",
         f"model={FAN}": "a",
@@ -206,3 +231,19 @@ def test_a_ranking_says_that_it_leaves_out_the_fields_of_whole_objects(mirrored)
     with mirrored.database.reading(None) as connection:
         answer = ranking.rank(View.open(connection, "utility/admin", 0), "site/floor")
     assert "inside an object that was written whole" in answer.warnings[0]
+
+
+def test_only_the_twins_that_a_graph_reached_need_one_unit(mirrored):
+    graph = Graph(Question.NETWORK, None, (), 0, None, (TracedTwin("b", FAN, 0),), ())
+    with mirrored.database.reading(None) as connection:
+        newest = View.open(connection, "utility/admin", 0)
+        for view in (newest, newest.at(newest.height - 1)):
+            answer = questions.filtered(view, graph, Scope(), parse([("temp.gt", "35")]))
+            assert answer.twins == graph.twins
+
+
+def test_a_column_without_units_says_that_it_mixes_them(mirrored):
+    with mirrored.database.reading(None) as connection:
+        view = View.open(connection, "utility/admin", 0)
+        (warning,) = twins.page(view, columns=["temp"], shows_units=False).warnings
+    assert "degreeCelsius and degreeFahrenheit" in warning
