@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Annotated, Any, Final, Literal
@@ -81,11 +81,17 @@ async def json_answer(content: Any, status: int = HTTPStatus.OK) -> Response:
     return Response(await asyncio.to_thread(json_text, content) + "\n", status, media_type=JSON)
 
 
-async def page_answer(request: Request, page: Page[Any]) -> Response:
-    """Returns a page, with the address of the next one in `next` and in the header Link."""
+async def page_answer(
+    request: Request, page: Page[Any], pinned: Mapping[str, int] | None = None
+) -> Response:
+    """Returns a page, with the address of the next one in `next` and in the header Link.
+
+    In that address, `pinned` replaces the parameters of the request.
+    """
     if page.next is None:
         return await json_answer(page)
-    url = request.url.include_query_params(after=page.next).remove_query_params("at")
+    url = request.url.include_query_params(**(pinned or {}), after=page.next)
+    url = url.remove_query_params("at")
     following = str(url.replace(scheme="https") if is_encrypted(request) else url)
     response = await json_answer(replace(page, next=following))
     response.headers["Link"] = f'<{following}>; rel="next"'

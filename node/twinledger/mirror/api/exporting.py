@@ -87,7 +87,7 @@ class _ListOptions:
 
         if self.form == "json":
             page = await read(self.limit or PAGE_DEFAULT, self.after)
-            return await page_answer(asking.request, page)
+            return await page_answer(asking.request, page, asking.pinned)
         return self._export(asking, stem, columns, read)
 
     def _export(

@@ -17,12 +17,13 @@ from twinledger.client.local_time import (
     zone_name,
     zone_named,
 )
-from twinledger.client.typed_times import hour_bound
+from twinledger.client.typed_times import hour_bound, relative_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.api.answering import ProofOptions, describe
 from twinledger.mirror.api.asking import (
     FILTERS,
+    AllColumns,
     Asker,
     At,
     FilteringAsker,
@@ -39,6 +40,7 @@ from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filters import time_of
 from twinledger.mirror.reading.ranking import Statistic
 from twinledger.mirror.reading.totals import SeriesTotals
+from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.twins.range_totals import check_range, combined
 
@@ -74,9 +76,6 @@ Zone = Annotated[
 Unit = Annotated[
     str | None,
     Query(description="Convert the figures to this unit of DTDL, such as `kilowatt` or `kW`."),
-]
-AllColumns = Annotated[
-    bool, Query(description="Add to a file the columns that it leaves out by default.")
 ]
 
 
@@ -157,6 +156,9 @@ async def list_samples(
             raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
         marks = _MARK_COLUMNS if all_columns else ()
         columns = (*_SAMPLE_COLUMNS, *marks, *_local_time(tz, "time_us"))
+        ends = zip(("from", "to"), (start, to), period.values(), strict=True)
+        pinned = {name: us for name, text, us in ends if us and relative_time(text or "")}
+        asker = replace(asker, pinned=pinned)
         return await options.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
     if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
@@ -164,9 +166,9 @@ async def list_samples(
     wanted = {"steps": steps, "unit": units.parse_unit(to_unit), "increase": increase}
     chart = await asker.ask(samples.chart, twin, path, at=at, **wanted, **period)
     chart = replace(chart, warnings=(*warnings, *chart.warnings))
-    ends = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
+    outer = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
     added = (
-        *((*ends, Column("unit", Kind.TEXT, lambda _: chart.unit)) if all_columns else ()),
+        *((*outer, Column("unit", Kind.TEXT, lambda _: chart.unit)) if all_columns else ()),
         *(_INCREASE if increase else ()),
         *_local_time(tz, "from_us"),
     )
@@ -258,6 +260,11 @@ async def rank_twins(
         unit=units.parse_unit(given["to_unit"]),
         **_period(start, to, _zone(given["tz"])),
     )
+    unmarked = [each.id for each in result.twins if each.retired and not all_columns]
+    if unmarked and form != "json":
+        warnings.append(
+            f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
+        )
     result = replace(result, warnings=(*warnings, *result.warnings))
     retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
     columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))

@@ -291,7 +291,8 @@ class Bucket:
     Attributes:
         first: The earliest number; None if the mirror lacks the blocks of these samples.
         last: The latest, likewise.
-        increase: How much a counter rose since the number before the bucket; None unless asked for.
+        increase: How much a counter rose since the reading at or before the bucket's beginning;
+            None unless asked for.
     """
 
     from_us: int

@@ -79,7 +79,7 @@ def rank(
 
     A twin takes part if it meets the filter and has the path at the view's height. Ties go by id.
     Booleans count as 1 and 0 if no twin has numbers. All figures are converted to `unit`, by
-    default that of most twins.
+    default that of most twins. Only a ranking by count may keep units that do not convert.
 
     Raises:
         LedgerError: BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many twins or samples.
@@ -87,24 +87,29 @@ def rank(
     check_limit(limit, RANKED_MAX)
     period, holders = Period.of(from_us, to_us), dict(_holders(view, path, where))
     in_use = _units_in_use(view, holders)
+    is_comparable = not unit and (by is Statistic.COUNT or len(in_use - {""}) <= 1)
     as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
     for boolean in (False, True):
         figures = _Figures(view, holders, period, boolean)
         if as_they_are:
             order = figures.first(by, limit, ascending=ascending, unit=min(in_use, default=""))
         else:
-            order = figures.first_converted(by, limit, ascending=ascending, wanted=unit)
+            order = figures.first_converted(
+                by, limit, ascending=ascending, wanted=unit, is_comparable=is_comparable
+            )
         if order.total:
             break
     warnings = (*of_filter(view, where, path, is_empty=not order.total), *order.warnings)
     if not order.total and latest_us(view, path, where, from_us, to_us) is not None:
         warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
+    if order.total and (twin_id := figures.twin_with_others()):
+        warnings += (samples.others_warning(twin_id, path, boolean=boolean),)
     bounds = (each for each in (from_us, to_us) if each is not None)
     if by is Statistic.INCREASE or boolean or any(each % HOUR_US for each in bounds):
         warnings += arrivals.missing_in(view, period)
     ranked = tuple(_ranked(view, period, each) for each in order.entries)
-    common = max((each.unit for each in ranked), default=unit)
-    return Ranking(ranked, order.total, view.height, common, warnings)
+    named = {each.unit for each in ranked} - {""} or {unit}
+    return Ranking(ranked, order.total, view.height, "" if len(named) > 1 else min(named), warnings)
 
 
 def latest_us(
@@ -178,26 +183,43 @@ class _Figures(NamedTuple):
         ]
         return _Order(entries, rows[0][-1] if rows else 0)
 
-    def first_converted(self, by: Statistic, limit: int, *, ascending: bool, wanted: str) -> _Order:
-        """Returns the first twins by their figures in one unit."""
+    def first_converted(
+        self, by: Statistic, limit: int, *, ascending: bool, wanted: str, is_comparable: bool
+    ) -> _Order:
+        """Returns the first twins by their figures in one unit.
+
+        If the figure `is_comparable` as it was recorded, any number of twins can be ordered.
+        """
         is_counter = by is Statistic.INCREASE
         most = COUNTERS_MAX if is_counter else CONVERTED_MAX
         entries, total, _ = self.first(Statistic.COUNT, most, ascending=True)
         if total > most:
-            kind = "by increase" if is_counter else "across units"
-            detail = f"a ranking {kind} takes at most {most:,} twins; choose a model or an owner"
-            raise LedgerError(Code.BAD_REQUEST, detail)
+            if is_counter or not is_comparable:
+                kind = "by increase" if is_counter else "across units"
+                detail = (
+                    f"a ranking {kind} takes at most {most:,} twins; choose a model or an owner"
+                )
+                raise LedgerError(Code.BAD_REQUEST, detail)
+            entries = self.first(by, limit, ascending=ascending).entries
         if is_counter:
             buckets.check_counter_samples(sum(each.figures.count for each in entries))
         histories = [*self._histories(entries, is_counter=is_counter)]
         counts = Counter(entry.unit for entry, _, _ in histories)
-        unit, warnings = _common_unit(counts, wanted)
-        results = [self._converted(*each, unit) for each in histories]
+        unit, warnings = _common_unit(counts, wanted, may_differ=is_comparable)
+        results = [self._converted(*each, unit or each[0].unit) for each in histories]
         converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
-        if not self.boolean:
-            warnings += samples.reset_warning(sum(resets for _, resets in results))
-        return _Order(converted[:limit], total, warnings)
+        doubts = {entry.twin_id: each for entry, each in results}
+        return _Order(converted[:limit], total, (*warnings, *samples.counter_warnings(doubts)))
+
+    def twin_with_others(self) -> str | None:
+        """Returns a twin that has values in the period which do not count, or None."""
+        for key, ids in self.holders.items():
+            (twin_id,) = ids.selected_columns
+            has_others = Numbers(self.view, key, self.boolean).has_others(twin_id, self.period)
+            if first := self.view.scalar(ids.where(has_others).order_by(twin_id).limit(1)):
+                return str(first)
+        return None
 
     def _statistics(self) -> Iterator[Select[*tuple[Any, ...]]]:
         """Yields queries for each twin's id, key, count, min, max and sum in a piece."""
@@ -222,36 +244,38 @@ class _Figures(NamedTuple):
             by_twin = units.eras_by_twin(self.view, [*of_key], key)
             for twin_id, entry in of_key.items():
                 eras = by_twin.get(twin_id) or units.eras_of(self.view, twin_id, key)
-                reach = buckets.with_previous(numbers, twin_id, self.period) if is_counter else None
+                reach = buckets.reach_of(numbers, twin_id, self.period) if is_counter else None
                 used = units.eras_in(numbers, twin_id, eras, reach or self.period)
                 yield entry._replace(unit=units.own_unit(eras, used)), used, reach
 
     def _converted(
         self, entry: _Entry, used: Sequence[units.Era], reach: Period | None, unit: str
-    ) -> tuple[_Entry, int]:
-        """Returns an entry in a unit, and the resets of its counter."""
+    ) -> tuple[_Entry, buckets.Doubts]:
+        """Returns an entry in a unit, and the doubts about its increase."""
         twin_id, key, figures, own, unconverted = entry
         if {era.unit for era in used} - {"", unit}:
             recorded = figures.min, figures.max, figures.sum, figures.mean
             unconverted = Unconverted(tuple(era.unit for era in used), *recorded)
-        period, resets = self.period, 0
+        period, doubts = self.period, buckets.Doubts()
         numbers = Numbers(self.view, key, self.boolean)
         numbers, change = units.numbers_in(unit, numbers, twin_id, used)
         if numbers.conversions:
             figures = next(buckets.buckets_of(numbers, twin_id, period, lambda _: period), figures)
         if reach:
-            (figures,), resets = buckets.with_increases(
-                numbers, twin_id, reach, [figures], period.from_us
-            )
+            (figures,), doubts = buckets.with_increases(numbers, twin_id, reach, [figures], period)
         figures = buckets.in_unit(figures, change)
-        return _Entry(twin_id, key, figures, own and unit, unconverted), resets
+        return _Entry(twin_id, key, figures, own and unit, unconverted), doubts
 
 
-def _common_unit(counts: Counter[str], wanted: str) -> tuple[str, tuple[str, ...]]:
+def _common_unit(
+    counts: Counter[str], wanted: str, *, may_differ: bool
+) -> tuple[str, tuple[str, ...]]:
     """Returns the unit for twins that have these, and warnings. Raises UNIT_MISMATCH."""
     names = sorted(counts.keys() - {""})
     unit, warnings = wanted or max(names, key=counts.__getitem__, default=""), list[str]()
     if not all(conversion(each, unit) for each in names):
+        if may_differ:
+            return "", (f"The twins have {listing(names)}; each one's figures are in its `unit`.",)
         detail = f"the twins have values in {listing(names)}, and not all convert to {unit}"
         raise LedgerError(Code.UNIT_MISMATCH, detail)
     if wanted and counts[""]:

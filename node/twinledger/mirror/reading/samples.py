@@ -4,6 +4,7 @@ A period includes `from_us` and excludes `to_us`; None leaves it open. A hidden 
 is answered like one that does not exist: without values.
 """
 
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from itertools import islice
@@ -14,7 +15,7 @@ from sqlalchemy import BigInteger, Row, literal, null, select, tuple_
 from twinledger.client.local_time import Steps, zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import UNITS_US
+from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import arrivals, units
 from twinledger.mirror.reading.answers import (
@@ -27,12 +28,19 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql import large_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.buckets import buckets_of, in_unit, with_increases, with_previous
+from twinledger.mirror.reading.sql.buckets import (
+    Doubts,
+    buckets_of,
+    in_unit,
+    reach_of,
+    with_increases,
+)
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.warnings import some_of
 from twinledger.twins.records import TwinRecord
 
 PAGE_MAX: Final = 10_000
@@ -69,7 +77,7 @@ def page(
     twin = view.twin(twin_id)
     key = readable_key(paging.view, twin, path)
     if key is None:
-        return replace(paging.page([], None), warnings=unknown_path(twin_id, path))
+        return replace(paging.page([], None), warnings=unknown_path(view, twin, path))
     rows, update = Rows.logged(paging.view, key), alias(schema.updates, "page")
     table, order = rows.table, rows.order()
 
@@ -114,10 +122,10 @@ def page(
         )
         for row, (out_of_order, repeated) in zip(listed, marks, strict=True)
     ]
-    warnings = (
-        () if after else units.change_warning(twin_id, eras, "each value is in its own `unit`")
-    )
-    return replace(paging.page(samples, last), warnings=warnings)
+    if after:
+        return paging.page(samples, last)
+    changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
+    return replace(paging.page(samples, last), warnings=(*changes, *_in_objects(view, twin, path)))
 
 
 def chart(
@@ -146,28 +154,43 @@ def chart(
     twin, period = view.twin(twin_id), Period.of(from_us, to_us)
     key = readable_key(view, twin, path)
     span = span_in(view, twin_id, key, period) if key else None
+    are_days = steps is not None and steps.length_us >= DAY_US
     steps = steps or _round_steps(span, points, zone)
     check_limit(steps.length_us, INT_MAX, "the length of a bucket")
     named, tz = key or keys_of(path)[0], zone_name(steps.zone)
     empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
-        return replace(empty, warnings=unknown_path(twin_id, path))
+        return replace(empty, warnings=unknown_path(view, twin, path))
     result = _filled(empty, Numbers(view, key), period, steps, unit, increase=increase)
     if span and not result.buckets:
         booleans = Numbers(view, key, boolean=True)
         result = _filled(empty, booleans, period, steps, unit, increase=increase)
-    warnings = (*result.warnings, *arrivals.missing_in(view, period))
     if span and not result.buckets:
         text = f"{key} of {twin_id} has values in this period, but no numbers or booleans."
         return replace(empty, warnings=(f"{text} Leave out `every` to list them.",))
-    return replace(result, warnings=warnings)
+    warnings = (*result.warnings, *arrivals.missing_in(view, period))
+    numbers = Numbers(view, key, result.boolean)
+    if span and view.scalar(select(numbers.has_others(twin_id, period))):
+        warnings += (others_warning(twin_id, path, boolean=result.boolean),)
+    if are_days and _is_cut_short(view, result, period):
+        warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
+    return replace(result, warnings=(*warnings, *_in_objects(view, twin, path)))
+
+
+def _is_cut_short(view: View, chart: Chart, period: Period) -> bool:
+    """Returns whether the first or the last bucket has values outside a period."""
+    rests = (
+        *(Period.of(each.from_us, period.from_us) for each in chart.buckets[:1]),
+        *(Period.of(period.to_us, each.to_us) for each in chart.buckets[-1:]),
+    )
+    return any(span_in(view, chart.twin_id, chart.key, each) for each in rests)
 
 
 def _filled(
     empty: Chart, numbers: Numbers, period: Period, steps: Steps, wanted: str, *, increase: bool
 ) -> Chart:
     twin_id = empty.twin_id
-    reach = with_previous(numbers, twin_id, period) if increase else period
+    reach = reach_of(numbers, twin_id, period) if increase else period
     eras = units.eras_of(numbers.view, twin_id, numbers.key)
     used = units.eras_in(numbers, twin_id, eras, reach)
     own = units.own_unit(eras, used)
@@ -181,23 +204,47 @@ def _filled(
         raise LedgerError(Code.BAD_REQUEST, detail)
     warnings = units.change_warning(twin_id, used, f"all values were converted to {wanted or own}")
     if increase:
-        buckets, resets = with_increases(numbers, twin_id, reach, buckets, period.from_us)
-        warnings += () if numbers.boolean else reset_warning(resets)
+        buckets, doubts = with_increases(numbers, twin_id, reach, buckets, period)
+        warnings += tuple(counter_warnings({twin_id: doubts}))
     converted = tuple(in_unit(each, change) for each in buckets)
     return replace(
         empty, unit=wanted or own, buckets=converted, boolean=numbers.boolean, warnings=warnings
     )
 
 
-def reset_warning(resets: int) -> tuple[str, ...]:
-    """Returns the warning that the falls of a counter were taken for resets, if it had any."""
-    times = "once" if resets == 1 else f"{resets:,} times"
-    return (f"A value fell {times}; a fall counts as a reset to 0.",) if resets else ()
+def counter_warnings(doubts: Mapping[str, Doubts]) -> Iterator[str]:
+    """Yields the warnings about the increases of some twins' counters."""
+    if resets := sum(each.resets for each in doubts.values()):
+        times = "once" if resets == 1 else f"{resets:,} times"
+        yield f"A value fell {times}; a fall counts as a reset to 0."
+    if twin_ids := [twin_id for twin_id, each in doubts.items() if each.overreaches]:
+        yield (
+            f"The readings of {some_of(twin_ids)} are far apart, so an increase includes what rose"
+            " outside its bucket or period."
+        )
 
 
-def unknown_path(twin_id: str, path: str) -> tuple[str, ...]:
+def others_warning(twin_id: str, path: str, *, boolean: bool) -> str:
+    """Returns the warning that a twin has values which are in no figure."""
+    kind = "booleans" if boolean else "numbers"
+    return f"{twin_id} has values of {path} that are not {kind}; such values do not count."
+
+
+def unknown_path(view: View, twin: TwinRecord, path: str) -> tuple[str, ...]:
     """Returns the warning for a path that has no readable value, and never had one."""
-    return (f"{twin_id} has no values of {path} that this identity may read.",)
+    unknown = f"{twin.twin_id} has no values of {path} that this identity may read."
+    return tuple(_in_objects(view, twin, path)) or (unknown,)
+
+
+def _in_objects(view: View, twin: TwinRecord, path: str) -> Iterator[str]:
+    """Yields a warning if a path is a field of an object that was written whole."""
+    for source in typed_lookups.sources_of(path):
+        has_field = typed_lookups.has_row(view, literal(twin.twin_id), source.rows)
+        if source.field and view.scalar(select(has_field)):
+            yield (
+                f"Values of {path} inside an object that was written whole are left out;"
+                f" ask for the samples of {source.key}."
+            )
 
 
 def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporters:

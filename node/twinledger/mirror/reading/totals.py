@@ -72,7 +72,7 @@ def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str,
     key, twin = SERIES_PREFIX + series, view.twin(twin_id)
     if not whole.count:
         has_series = samples.readable_key(view, twin, key)
-        return () if has_series else samples.unknown_path(twin_id, key)
+        return () if has_series else samples.unknown_path(view, twin, key)
     if not whole.numbers:
         text = f"{key} of {twin_id} has no numbers in this range, so its samples are only counted."
         return (f"{text} /samples with `every` also adds up booleans.",)

@@ -18,6 +18,8 @@ def meter(rig: Rig) -> None:
             op.create_twin("z-meter", model="ZMeter"),
             op.create_twin("z-office", model="ZOffice", set={"tz": "CET", "desks": 3}),
             op.record("z-meter", {"kwh": hours}),
+            op.create_twin("z-scrap", model="ZScrap", set={"mass": 3}),
+            op.retire_twin("z-scrap"),
         )
 
 
@@ -41,6 +43,8 @@ def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
         f"{SAMPLES}?tz=Europe/Berlin&from=2025-03-30T02:30",
         f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B01&to=2025-03-31T00:00%2B02",
         f"{SAMPLES}?increase=true",
+        f"{SAMPLES}?from=20250329",
+        f"{SAMPLES}?to=2026",
         f"{SAMPLES}?every=1d&to_unit=bushel",
         f"{TOTALS}?{SPRING}&tz=Asia/Kolkata&proof=true",
         f"{TOTALS}?{SPRING}&every=1d&proof=true",
@@ -55,6 +59,7 @@ def test_a_file_gains_only_the_columns_that_are_asked_for(rig: Rig):
         f"{SAMPLES}?all_columns=true": "recorded_us,late,out_of_order,repeated,unit",
         f"{SAMPLES}?every=1d": "sum,mean",
         f"{SAMPLES}?every=1d&all_columns=true&increase=true&tz=UTC": "unit,increase,local_time",
+        "/twins?model=ZMeter&columns=kwh&all_columns=true": "retired,kwh,kwh:unit",
         "/ranking/kwh?model=ZMeter": "mean,authors",
         "/ranking/kwh?model=ZMeter&all_columns=true&by=increase": "authors,retired,increase",
     }.items():
@@ -66,3 +71,13 @@ def test_a_property_called_tz_still_filters_a_ranking(rig: Rig):
     answers = [rig.get("/ranking/desks", model="ZOffice", tz=tz) for tz in ("CET", "UTC")]
     assert [each["total"] for each in answers] == [1, 0]
     assert "as a filter" in answers[0]["warnings"][0]
+
+
+def test_the_next_page_of_a_period_that_ends_now_is_of_the_same_period(rig: Rig):
+    first = rig.get(SAMPLES, to="now", limit=90)
+    assert len(rig.request(first["next"]).json()["items"]) == 6
+
+
+def test_a_ranking_without_the_column_retired_names_the_retired(rig: Rig):
+    answer = rig.request("/ranking/mass?model=ZScrap&format=csv")
+    assert "z-scrap" in answer.headers["Twinledger-Warnings"]

@@ -63,13 +63,21 @@ def view(request: pytest.FixtureRequest) -> Iterator[View]:
 def reference(series: str, every: str, zone: ZoneInfo, from_us: int, to_us: int) -> list[Any]:
     """Returns each bucket's count, min, max, sum, first, last and increase."""
     latest = {time_us: float(value) for time_us, _, value in SERIES[series]}
-    rises = {t: new - old if new >= old else new for (_, old), (t, new) in pairwise(latest.items())}
-    numbers, increases = defaultdict(list), defaultdict[object, float](float)
+    numbers, increases, name_at = defaultdict(list), defaultdict[object, float](float), {}
+
+    def name(time_us: int) -> object:
+        return NAMES[every](datetime.fromtimestamp(time_us // SECOND_US, zone))
+
     for time_us, _, value in SERIES[series]:
         if from_us <= time_us < to_us:
-            name = NAMES[every](datetime.fromtimestamp(time_us // SECOND_US, zone))
-            numbers[name].append(float(value))
-            increases[name] += rises.pop(time_us, 0)
+            name_at[time_us] = name(time_us)
+            numbers[name(time_us)].append(float(value))
+    is_counter = series == "meter"
+    for (before_us, old), (time_us, new) in pairwise(latest.items()):
+        if from_us <= time_us - is_counter < to_us:
+            closes = is_counter and (time_us == to_us or name(time_us - 1) != name(time_us))
+            bucket = name_at.get(before_us if closes else time_us, name(time_us))
+            increases[bucket] += new - old if new >= old else new
     return [(len(n), min(n), max(n), sum(n), n[0], n[-1], increases[k]) for k, n in numbers.items()]
 
 

@@ -16,7 +16,7 @@ from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.predictions import questions
-from twinledger.mirror.reading import plots, ranking, samples, totals
+from twinledger.mirror.reading import plots, ranking, samples, totals, twins
 from twinledger.mirror.reading.answers import Unconverted
 from twinledger.mirror.reading.filters import parse, parse_search
 from twinledger.mirror.reading.view import View
@@ -47,13 +47,18 @@ def view(request: pytest.FixtureRequest) -> Iterator[View]:
             register(CENTIMETRES, "centimetre", "degreeFahrenheit"),
             register(LITRES, "litre", "degreeCelsius"),
             *(op.create_twin(name, model=kind) for name, kind in kinds.items()),
+            op.create_twin("hall", set={"site": {"floor": 2}}),
             op.record("tank", {"level": hourly(1.0, 2.0)}),
             op.record("old", {"level": hourly(3.0), "heat": hourly(30.0, 30.0)}),
             op.record("new", {"level": hourly(90.0), "heat": hourly(68.0, 50.0)}),
-            op.record("vat", {"level": hourly(5.0)}),
+            op.record("vat", {"level": hourly(5.0), "heat": hourly(20.0)}),
             op.record("pack", {"soh": [(T0 + n * DAY_US, 99.0) for n in range(31)]}),
             op.record("pack", {"on": hourly(True, False, True, True), "heat": hourly(1.0)}),
             op.record("pack", {"kwh": hourly(100.1, 100.3, 0.5), "mode": hourly("idle")}),
+            op.record("pack", {"gas": [(T0 + n * DAY_US, m3) for n, m3 in enumerate((0, 9, 16))]}),
+            op.record("hall", {"gas": [(T0 - 9 * DAY_US, 0), (T0 + HOUR_US, 50)]}),
+            op.record("pack", {"open": hourly(0, 1), "flow": hourly(3.0, "99.5", None)}),
+            op.record("hall", {"open": hourly(True)}),
             op.create_twin("seer", set={"prediction": forecast({T0 + DAY_US: 2.0}).to_value()}),
             op.retire_twin("old"),
         )
@@ -97,12 +102,19 @@ def test_values_from_before_a_migration_keep_their_unit_or_are_converted(view: V
     listed = samples.page(view, "tank", "level").items
     assert [(each.value, each.unit) for each in listed[1:]] == [(2, "metre"), (250, "centimetre")]
     chart = samples.chart(view, "tank", "level", steps=DAYS, increase=True)
-    assert [(each.sum, each.increase) for each in chart.buckets] == [(300, 100), (250, 50)]
+    assert [(each.sum, each.increase) for each in chart.buckets] == [(300, 150), (250, 0)]
     for to_us, numbers in ((None, [100, 200, 250]), (T0 + 1, [100])):
         assert [p.number for p in plots.plot(view, "tank", "level", to_us=to_us).points] == numbers
     assert (
         "as they were recorded" in totals.of_series(view, "tank", "level", 0, START_US).warnings[0]
     )
+
+
+def test_a_list_shows_a_value_in_the_unit_of_its_recording(view: View):
+    migrated = view.at(view.height - 1)
+    page = twins.page(migrated, parse([("id", "tank"), ("level.gt", "1cm")]), columns=["level"])
+    assert page.items[0].values["level"].unit == "metre"
+    assert "tank has level in metre" in page.warnings[0]
 
 
 def test_a_forecast_is_compared_with_readings_in_its_own_unit(view: View):
@@ -113,8 +125,53 @@ def test_a_forecast_is_compared_with_readings_in_its_own_unit(view: View):
 
 def test_a_counter_that_falls_began_again_at_zero(view: View):
     chart = samples.chart(view, "pack", "kwh", steps=Steps(HOUR_US), increase=True)
-    assert [each.increase for each in chart.buckets] == [0, 0.2, 0.5]
+    assert [each.increase for each in chart.buckets] == [0.2, 0.5, 0]
     assert "fell once" in chart.warnings[0]
+
+
+def test_a_reading_at_midnight_closes_the_day_before(view: View):
+    for period, increases in (({}, [9, 7, 0]), ({"from_us": T0 + DAY_US}, [7, 0])):
+        chart = samples.chart(view, "pack", "gas", steps=DAYS, increase=True, **period)
+        assert ([each.increase for each in chart.buckets], chart.warnings) == (increases, ())
+    day = ranking.rank(view, "gas", from_us=T0, to_us=T0 + DAY_US, by=ranking.Statistic.INCREASE)
+    assert [(each.id, each.increase) for each in day.twins] == [("hall", 50), ("pack", 9)]
+    assert day.warnings[0].startswith("The readings of hall are far apart")
+
+
+def test_an_increase_over_a_long_silence_says_so(view: View):
+    chart = samples.chart(view, "hall", "gas", steps=DAYS, increase=True)
+    assert "outside its bucket or period" in chart.warnings[0]
+
+
+def test_values_that_do_not_count_beside_numbers_are_named(view: View):
+    assert "hall has values of open that are not numbers" in ranking.rank(view, "open").warnings[0]
+    assert "that are not numbers" in samples.chart(view, "pack", "flow").warnings[0]
+    assert not ranking.rank(view, "flow", to_us=T0 + 1).warnings
+
+
+def test_a_day_that_the_period_cuts_short_says_so(view: View):
+    assert (
+        "inside a bucket"
+        in samples.chart(view, "pack", "kwh", to_us=T0 + 1, steps=DAYS).warnings[0]
+    )
+    assert not samples.chart(view, "pack", "kwh", to_us=T0 + 9 * HOUR_US, steps=DAYS).warnings
+
+
+def test_the_samples_of_a_field_point_to_the_object_that_was_written_whole(view: View):
+    for answer in (
+        samples.page(view, "hall", "site/floor"),
+        samples.chart(view, "hall", "site/floor"),
+    ):
+        assert "ask for the samples of reported/site" in answer.warnings[0]
+
+
+def test_a_ranking_that_needs_no_conversion_is_never_refused(view: View, monkeypatch):
+    counted = ranking.rank(view, "level", by=ranking.Statistic.COUNT)
+    assert (counted.unit, counted.twins[-1].unit) == ("", "litre")
+    monkeypatch.setattr(ranking, "CONVERTED_MAX", 1)
+    assert ranking.rank(view, "level", by=ranking.Statistic.COUNT).twins == counted.twins
+    heat = ranking.rank(view, "heat", parse([("id", "a")]))
+    assert [(each.id, each.unit) for each in heat.twins] == [("vat", "degreeCelsius"), ("pack", "")]
 
 
 def test_booleans_count_as_one_and_zero(view: View):

@@ -10,7 +10,7 @@ from dataclasses import replace
 from decimal import Decimal
 from functools import cache, partial
 from itertools import chain, pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
 
@@ -26,6 +26,20 @@ COUNTER_SAMPLES_MAX: Final = 2_000_000
 _BATCH: Final = 10_000
 _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""
+_OUTSIDE_SHARE_MAX: Final = 0.25
+"""Of the time over which an increase is counted, so much may lie outside its bucket unremarked."""
+
+
+class Doubts(NamedTuple):
+    """Why a counter's increases may mislead.
+
+    Attributes:
+        resets: How often it fell.
+        overreaches: Whether a bucket got much that may have risen outside it.
+    """
+
+    resets: int = 0
+    overreaches: bool = False
 
 
 def buckets_of(
@@ -91,13 +105,19 @@ def in_unit(bucket: Bucket, change: Conversion) -> Bucket:
     return replace(bucket, sum=change.sum(bucket.sum, bucket.count), **figures)
 
 
-def with_previous(numbers: Numbers, twin_id: str, period: Period) -> Period:
-    """Returns a period that begins with the last number before it, if there is one."""
+def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
+    """Returns the times of the numbers that bound the increase in a period."""
+    counted = Period.of(*(each + _lag_us(numbers) for each in period))
     rows, _ = numbers.logged()
     time_us = rows.table.c.time_us
-    earlier = rows.of(twin_id, time_us).where(time_us < period.from_us)
+    earlier = rows.of(twin_id, time_us).where(time_us < counted.from_us)
     previous_us = numbers.view.scalar(earlier.order_by(time_us.desc()).limit(1))
-    return period if previous_us is None else Period(previous_us, period.to_us)
+    return Period(period.from_us if previous_us is None else previous_us, counted.to_us)
+
+
+def _lag_us(numbers: Numbers) -> int:
+    """A counter shows what rose before its time, but a boolean turns true at its time."""
+    return 0 if numbers.boolean else 1
 
 
 def check_counter_samples(count: int) -> None:
@@ -111,19 +131,20 @@ def check_counter_samples(count: int) -> None:
 
 
 def with_increases(
-    numbers: Numbers, twin_id: str, reach: Period, buckets: Sequence[Bucket], from_us: int
-) -> tuple[list[Bucket], int]:
-    """Returns buckets with the increase of a counter, and the number of its resets.
+    numbers: Numbers, twin_id: str, reach: Period, buckets: Sequence[Bucket], period: Period
+) -> tuple[list[Bucket], Doubts]:
+    """Returns buckets with the increase of a counter.
 
-    Each step counts in the bucket in which it ends. A counter that falls has begun again at 0. Of
-    several numbers for one time the last counts, or a correction would pass for a reset.
+    Each step counts in the bucket in which it ends, but a reading on a border closes the bucket of
+    the reading before it. A counter that falls has begun again at 0. Of several numbers for one
+    time the last counts, or a correction would pass for a reset.
 
     Args:
         numbers: The counter.
         twin_id: The twin.
-        reach: The period, as `with_previous` returns it.
+        reach: The period, as `reach_of` returns it.
         buckets: Those of the period.
-        from_us: The beginning of the period itself.
+        period: The period itself.
     """
     count = sum(each.count for each in buckets)
     check_counter_samples(count)
@@ -133,8 +154,7 @@ def with_increases(
     options = {"yield_per": _BATCH} if count > _BATCH else {}
     with numbers.view.connection.execute(query, execution_options=options) as result:
         readings = _last_of_each_time(chain.from_iterable(result.partitions(_BATCH)))
-        tolerance = _ROUNDING if numbers.conversions else 0.0
-        return _increases(readings, buckets, from_us, tolerance)
+        return _increases(numbers, readings, buckets, period)
 
 
 def _last_of_each_time(rows: Iterable[Any]) -> Iterator[tuple[int, float]]:
@@ -142,22 +162,30 @@ def _last_of_each_time(rows: Iterable[Any]) -> Iterator[tuple[int, float]]:
 
 
 def _increases(
-    readings: Iterator[tuple[int, float]], buckets: Sequence[Bucket], from_us: int, tolerance: float
-) -> tuple[list[Bucket], int]:
-    reading = next(readings, None)
-    if reading is None:
-        return [*buckets], 0
-    previous, resets, result = reading[1], 0, []
-    if reading[0] < from_us:
-        reading = next(readings, None)
-    for bucket in buckets:
-        base, lost, has_samples = previous, 0.0, False
-        while reading is not None and reading[0] < bucket.to_us:
-            number, has_samples = reading[1], True
+    numbers: Numbers,
+    readings: Iterator[tuple[int, float]],
+    buckets: Sequence[Bucket],
+    period: Period,
+) -> tuple[list[Bucket], Doubts]:
+    first = next(readings, None)
+    if first is None or not buckets:
+        return [*buckets], Doubts()
+    tolerance = _ROUNDING if numbers.conversions else 0.0
+    (previous_us, previous), reading = first, next(readings, None)
+    resets, overreaches, result = 0, False, []
+    borders = (*(each.from_us for each in buckets[1:]), period.to_us)
+    for bucket, border_us in zip(buckets, borders, strict=True):
+        base_us, base, lost, end_us = previous_us, previous, 0.0, border_us + _lag_us(numbers)
+        while reading is not None and reading[0] < end_us:
+            number = reading[1]
             if number < previous and previous - number > tolerance * abs(previous):
                 lost, resets = lost + previous - min(number, 0.0), resets + 1
-            previous, reading = number, next(readings, None)
+            (previous_us, previous), reading = reading, next(readings, None)
         # In decimals, so that 100.1 to 100.3 is 0.2.
         increase = float(Decimal(repr(previous)) - Decimal(repr(base)) + Decimal(repr(lost)))
+        has_samples = bucket.from_us <= previous_us < end_us
         result.append(replace(bucket, increase=increase) if has_samples else bucket)
-    return result, resets
+        inside_us = min(previous_us, bucket.to_us) - max(base_us, bucket.from_us, period.from_us)
+        if increase and inside_us < (1 - _OUTSIDE_SHARE_MAX) * (previous_us - base_us):
+            overreaches = True
+    return result, Doubts() if numbers.boolean else Doubts(resets, overreaches)

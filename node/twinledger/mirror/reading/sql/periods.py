@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
-from sqlalchemy import Double, and_, case, func, literal
+from sqlalchemy import Double, and_, case, false, func, literal
 
 from twinledger.dtdl.conversion import Conversion
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
@@ -23,6 +23,7 @@ from twinledger.twins.operations.telemetry import SAMPLE_MAGNITUDE_MAX
 TINY: Final = 1e-280
 """A number below this is not scaled: PostgreSQL refuses a result that underflows."""
 _TOTALS: Final = (("day", DAY_US), ("hour", HOUR_US))
+_MONTH_US_MAX: Final = 31 * DAY_US
 
 
 class Period(NamedTuple):
@@ -82,6 +83,25 @@ class Numbers:
         if self.conversions:
             number = converted(number, column.version, self.conversions)
         return rows._replace(where=and_(rows.where, counts)), number
+
+    def has_others(self, twin_id: Sql | str, period: Period) -> Sql:
+        """Returns the condition that a twin has values of another type in a period, but null."""
+        rows = Rows.logged(self.view, self.key)
+        column = rows.table.c
+        other = column.type != "bool" if self.boolean else column.number.is_(None)
+        others = rows.of(twin_id, column.time_us).where(other, column.type != "null")
+        exists = (
+            others.where(period.includes(column.time_us)).limit(1).scalar_subquery().is_not(None)
+        )
+        if self.boolean or not is_series(self.key):
+            return exists
+        # The totals of months spare reading the samples of a series that has only numbers.
+        table = alias(schema.totals, "has_others")
+        month, series = table.c, self.key.removeprefix(SERIES_PREFIX)
+        months = Rows(table, and_(month.series == series, month.period == "month"))
+        near = Period.of(period.from_us - _MONTH_US_MAX, period.to_us).includes(month.from_us)
+        mixed = months.of(twin_id, month.from_us).where(near, month["count"] > month.numbers)
+        return case((mixed.limit(1).scalar_subquery().is_not(None), exists), else_=false())
 
     def have_totals(self, twin_id: str | None = None) -> bool:
         """Returns whether the ledger's totals are those of these numbers.
