@@ -50,6 +50,7 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
     assert all(answers)
     assert answers[6] == [("tank", "dtmi:utility:Tank;1", "utility")]
     assert ("reported/starts", "6") in answers[5]
+    assert ("tank", "dtmi:utility:Tank;1") in answers[-1]
 
 
 @pytest.mark.full
