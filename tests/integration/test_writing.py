@@ -333,6 +333,22 @@ def test_an_outbox_amends_reports_and_sets_aside_alike(plant, ledger, twin, tmp_
     }
 
 
+def test_an_outbox_logs_a_warning_about_a_rule_once_and_goes_on(plant, twin, tmp_path, caplog):
+    async def run() -> None:
+        async with plant.connect() as ledger:
+            await ledger.twins.create(twin)
+            rule = f'rule dip for twin "{twin}" when telemetry.soh < 9 then raise dip(1)'
+            await ledger.rules.add(rule, accept=True)
+        async with plant.outbox(tmp_path) as outbox:  # warnings are errors here
+            for first_us in (START_US, START_US + 2):
+                await outbox.put([Reading(twin, "soh", first_us + n, 90) for n in range(2)])
+                await outbox.flush()
+            assert outbox.status().recorded == 4
+
+    asyncio.run(run())
+    assert caplog.text.count("utility/dip@1 sees only the latest sample") == 1
+
+
 def test_a_list_has_the_subtypes_or_names_them(ledger):
     ledger.submit(*(ops.create_twin(f"l-{n}", model=m) for n, m in enumerate([BIG, "Fan", PACK])))
     for listing in (ledger.twins.summaries, ledger.twins.list):

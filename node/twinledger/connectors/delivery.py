@@ -7,9 +7,11 @@ A rejected transaction stays in a block. To keep those few, the search for the c
 simulate each half. But a node may lie, so the ledger has the last word while `Screening` allows it.
 """
 
+import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -21,6 +23,7 @@ from twinledger.client.sending import recording
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
+from twinledger.client.warning import redirected
 from twinledger.client.writing.times import SERIES
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
@@ -39,9 +42,12 @@ LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""
 _ROUND_ROWS_MAX: Final = 20_000
 _ROUND_BYTES_MAX: Final = 8 * 2**20
+_LOGGED_MAX: Final = 1024
 _QUIET_SECONDS: Final = 60.0
 """How long a series must have been free of rejections for its problem to end."""
 _REJECTED: Final = "rejected readings"
+
+_logger = logging.getLogger(__name__)
 
 
 class OnDisk(Protocol):
@@ -68,6 +74,7 @@ class Delivery:
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
         self._units, self._screening = ModelUnits(), Screening()
+        self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._height = 0
         """A certified height. Whatever is signed now can only be in a later block."""
 
@@ -82,6 +89,10 @@ class Delivery:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
         writer_of(ledger).warns = False  # `_commit` reports problems instead
+        with redirected(self._log_once):  # as an error, a warning would stop the readings
+            return await self._send_round(ledger)
+
+    async def _send_round(self, ledger: Ledger) -> bool:
         self._height = self._height or (await ledger.head()).header.height
         if pending := await self._on_disk(self._store.pending):
             await self._settle(ledger, pending)
