@@ -20,6 +20,8 @@ from twinledger.proofs.wording.phrases import plural
 
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 _PLAIN_NUMBERS: Final = (1e-4, 1e15)
+_DIGITS: Final = range(3, 8)
+"""Beyond seven, a number that a device held in 32 bits has only noise."""
 _NAMED_MAX: Final = 3
 
 
@@ -29,25 +31,41 @@ def now_us() -> int:
 
 
 def number(figure: float) -> str:
-    """Returns three significant digits or all whole ones, grouped: `6.68`, `20,952`."""
+    """Returns three significant digits or all whole ones, grouped: `6.68`, `20,952`.
+
+    Limits end in 0 or 5, so a number that would be rounded onto one keeps more digits: `69.96`.
+    """
     if isinstance(figure, int) or figure == 0:
         return f"{int(figure):,}"
     if not _PLAIN_NUMBERS[0] <= abs(figure) < _PLAIN_NUMBERS[1]:
         return f"{figure:.3g}"
-    text = f"{figure:,.{max(0, 2 - math.floor(math.log10(abs(figure))))}f}"
+    exponent = math.floor(math.log10(abs(figure)))
+    for digits in _DIGITS:
+        text = f"{figure:,.{max(0, digits - 1 - exponent)}f}"
+        if not text.endswith(("0", "5")):
+            break
     return text.rstrip("0").rstrip(".") if "." in text else text
 
 
 def exact(content: CanonicalValue, unit: str = "") -> str:
     """Returns a value like `value`, but a number with all digits that are not rounding errors."""
-    if not isinstance(content, float):
+    if not isinstance(content, float) or _may_be_year(content, unit):
         return value(content, unit)
     return f"{content:,.15g}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
 
 
+def _may_be_year(figure: float, unit: str) -> bool:
+    return not unit and figure.is_integer() and len(f"{figure:.0f}") == len("2019")
+
+
 def is_number(content: CanonicalValue) -> bool:
-    """Returns whether a value can be drawn in a chart."""
+    """Returns whether a value is a number, which a boolean is not."""
     return type(content) in (int, float)
+
+
+def has_chart(content: CanonicalValue) -> bool:
+    """Returns whether a value can be drawn over time: a number or a boolean."""
+    return isinstance(content, int | float)
 
 
 def size(count_bytes: int) -> str:
@@ -60,6 +78,8 @@ def size(count_bytes: int) -> str:
 
 def value(content: CanonicalValue, unit: str = "") -> str:
     """Returns a value with the symbol of its DTDL unit: `6.68 m`."""
+    if isinstance(content, float) and _may_be_year(content, unit):  # as in figures over a period
+        content = int(content)
     match content:
         case bool():
             return phrases.value(content)

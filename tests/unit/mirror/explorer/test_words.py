@@ -25,6 +25,7 @@ JUNE_2_2025_US = 1_748_822_400 * SECOND_US
         (5e-324, "", "4.94e-324"),
         (INT_MAX, "unity", "9,223,372,036,854,775,807"),
         (2019, "", "2019"),
+        (2019.0, "", "2019"),
         (3, "furlong", "3 furlong"),
         (True, "metre", "true"),
         ("a\0b\u202e", "", "a\\u0000b\\u202e"),
@@ -36,9 +37,16 @@ def test_a_value_is_rounded_and_has_its_unit(value, unit, text):
     assert words.value(value, unit).replace("\xa0", " ") == text
 
 
+@pytest.mark.parametrize("number", [69.96, 8.004, -20.04, 124.96, 1000.2, 0.49999])
+def test_a_number_beside_a_round_limit_is_not_rounded_onto_it(number):
+    assert float(words.number(number).replace(",", "")) == number
+    assert words.number(round(number) * (1 + 1e-12)) == f"{round(number):,}"
+
+
 def test_an_exact_number_keeps_its_digits_but_not_its_rounding_errors():
     assert words.exact(48.137154, "degreeOfArc") == "48.137154\xa0°"
     assert words.exact(1000.1 + 0.2) == "1,000.3"
+    assert words.exact(2019.0) == "2019"
 
 
 def test_every_unit_of_dtdl_has_a_symbol_unless_its_name_is_one():
