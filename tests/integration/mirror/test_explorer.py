@@ -226,6 +226,11 @@ def test_a_chart_zooms_by_dragging_and_by_keyboard_and_takes_any_period(site, pa
     expect(caption).to_contain_text(re.compile("^2 readings"))
 
 
+def test_a_chart_keeps_the_value_of_a_slider_that_stands_in_a_gap(site, page):
+    site.open(page, f"/twins/van-1?range=1+h&at={site.depot.yesterday_us + 6 * depot.HOUR_US}")
+    expect(page.locator(".chart + .region")).to_contain_text("1 reading, 1000")
+
+
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
     expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1250")

@@ -18,8 +18,11 @@ _LINE_COLOUR: Final = "#e9eeec"
 _LARGEST: Final = 1e300
 """ECharts cannot lay out an axis whose length overflows."""
 _DOTS_MAX: Final = 24
+_NAME_LINE_MAX: Final = 14
+_NAME_WIDTH_PX: Final = 88
 _NUMBER: Final = """(number) => number == null ? "none" : number.toLocaleString("en", {
-    maximumSignificantDigits: 6, notation: Math.abs(number) < 1e9 ? "standard" : "scientific"})"""
+    maximumSignificantDigits: 12, useGrouping: "min2",
+    notation: Math.abs(number) < 1e12 ? "standard" : "scientific"})"""
 _TIME_LABELS: Final = {
     "year": "{yyyy}",
     "month": "{MMM} {yyyy}",
@@ -180,7 +183,11 @@ class TimeChart:
         options["tooltip"][":formatter"] = _TOOLTIP
         named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"
         options["yAxis"]["axisLabel"][":formatter"] = named if ranks else _NUMBER
-        options["yAxis"].update(data=[*drawing.names.values()], interval=1 if ranks else None)
+        if ranks:
+            names = [*drawing.names.values()]
+            options["yAxis"].update(data=names, interval=1, min=0, max=max(1, len(names) - 1))
+            if max(map(len, names)) > _NAME_LINE_MAX:  # the width is taken whether needed or not
+                options["yAxis"]["axisLabel"].update(width=_NAME_WIDTH_PX, overflow="break")
 
     def on_drag(self, choose: Callable[[int, int], object]) -> None:
         """Calls a function with the period across which the visitor has dragged."""
@@ -238,12 +245,13 @@ def _in_calendar(time_us: int) -> bool:
 
 
 def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
-    labels = {"color": GREY, "fontSize": 12, "hideOverlap": True}
+    labels = {"color": GREY, "fontSize": 12, "lineHeight": 14, "hideOverlap": True}
     return {
         "useUTC": viewer_zone.current().key == "UTC",  # any other zone is the browser's own
         "animation": False,
         "textStyle": {"fontFamily": "Roboto, sans-serif"},
-        "grid": {"left": 2, "right": 8, "top": 12, "bottom": 8 if bare else 24},
+        # With less room at the right, the edge cuts `Dec 2026` to `Dec 20`.
+        "grid": {"left": 2, "right": 8 if bare else 28, "top": 12, "bottom": 8 if bare else 24},
         "tooltip": {"trigger": "axis", "confine": True, ":valueFormatter": _NUMBER},
         "xAxis": {
             "type": "time",

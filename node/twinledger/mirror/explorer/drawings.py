@@ -6,6 +6,7 @@ from statistics import median
 from typing import Final
 
 from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import words
 from twinledger.mirror.explorer.charts import Drawing, Extent
 from twinledger.mirror.explorer.vocabulary import Vocabulary
@@ -28,7 +29,7 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
         return [Extent(r.time_us, r.number, r.number, sentence(chart, r, model)) for r in readings]
 
     drawn = extents(plot.points) or [_of_bucket(chart, each, model) for each in chart.buckets]
-    runs, longest_us = list[list[Extent]](), gap_us(chart)
+    runs, longest_us = list[list[Extent]](), gap_us(plot)
     for each in drawn:
         if not runs or (longest_us and each.time_us - runs[-1][-1].time_us > longest_us):
             runs.append([])
@@ -39,16 +40,33 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
     names = {}
     if _has_codes(chart, model):
         codes = {n for e in drawn for n in (e.low, e.high)} | {r.number for r in plot.marked}
-        names = {code: _value(chart, code, model)[:_NAME_MAX] for code in sorted(codes)}
+        names = {code: shortened(_value(chart, code, model), _NAME_MAX) for code in sorted(codes)}
     irregular = extents([each for each in plot.marked if each.irregular])
     stepped = bool(names) or not is_series(chart.key)
     return Drawing(runs, not plot.points, extents(late), irregular, names, stepped)
 
 
-def gap_us(chart: Chart) -> float | None:
-    """Returns the length from which a pause in a series is a gap."""
-    pauses_us = [later.from_us - earlier.from_us for earlier, later in pairwise(chart.buckets)]
-    return _GAP * median(pauses_us) if pauses_us and is_series(chart.key) else None
+def gap_us(plot: Plot) -> float | None:
+    """Returns the length from which a pause in a series is a gap.
+
+    A band has more readings than steps, so its usual interval is at most one step.
+    """
+    chart = plot.chart
+    if not (chart.buckets[1:] and is_series(chart.key)):
+        return None
+    times_us = dict.fromkeys(each.time_us for each in plot.points)
+    pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
+    return _GAP * max(chart.every_us, median(pauses_us or [0]))
+
+
+def longest_gap(plot: Plot) -> tuple[int, int] | None:
+    """Returns the times between which a series has its longest gap; None if it has none."""
+    buckets, least_us = plot.chart.buckets, gap_us(plot)
+    pauses = [*pairwise(each.time_us for each in plot.points)] or [
+        (earlier.to_us, later.from_us) for earlier, later in pairwise(buckets)
+    ]
+    from_us, to_us = max(pauses, key=lambda each: each[1] - each[0], default=(0, 0))
+    return (from_us, to_us) if least_us and to_us - from_us > least_us else None
 
 
 def sentence(chart: Chart, reading: Reading, model: Vocabulary) -> str:
@@ -67,13 +85,17 @@ def caption(plot: Plot, model: Vocabulary) -> str:
     text = plural(count, "reading")
     if not _has_codes(chart, model):
         low, high = min(b.min for b in chart.buckets), max(b.max for b in chart.buckets)
-        lowest = f"{words.number(low)} to " if low < high else ""
+        lowest = (
+            f"{words.number(low) if chart.unit else words.value(low)} to " if low < high else ""
+        )
         text += f", {lowest}{words.value(high, chart.unit)}"
     if not plot.points:
         length = words.duration(chart.every_us)
         if chart.every_us < SECOND_US:
             length = f"{chart.every_us // 1000} ms"
         text += f", drawn as a band from lowest to highest in steps of {length}"
+        if model.is_enum(chart.key):
+            text += ". Zoom in to see the values between them"
     if not plot.examined:
         return f"{text}. Zoom in to see all that came late or out of order."
     if plot.late == count:

@@ -5,7 +5,7 @@ the twin no model, the technical name stands in. The words are their author's, a
 them.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -15,10 +15,11 @@ from twinledger.mirror.explorer import words
 from twinledger.mirror.reading.units import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at, plain_label, unit_at
-from twinledger.v1.model_pb2 import ComplexSchema
+from twinledger.v1.model_pb2 import ComplexSchema, Quantity
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")
 _CHOICES_MAX: Final = 50
+_FIELDS_MAX: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +60,13 @@ class Vocabulary:
 
     def value(self, key: str, content: CanonicalValue) -> str:
         """Returns a value for a glance: `6.68 m`, or `Original` for a value of an enum."""
-        return self.enum_name(key, content) or words.value(content, self.unit(key))
+        named = self.enum_name(key, content) or self._object(key, content, self.value)
+        return named or words.value(content, self.unit(key))
 
     def exact(self, key: str, content: CanonicalValue) -> str:
         """Returns a value with all its digits, or with its name: `Original (1)`."""
-        stored, name = words.exact(content, self.unit(key)), self.enum_name(key, content)
+        stored = self._object(key, content, self.exact) or words.exact(content, self.unit(key))
+        name = self.enum_name(key, content)
         return f"{name} ({stored})" if name and name.casefold() != stored.casefold() else stored
 
     def enum_name(self, key: str, content: CanonicalValue) -> str:
@@ -71,13 +74,20 @@ class Vocabulary:
 
         A text without a display name has none: it says enough itself.
         """
-        for each in self._schema(_path(key)).enum.values:
-            if each.value.HasField("int_value"):
-                if type(content) is int and content == each.value.int_value:
-                    return plain_label(each.labels.display_name) or each.name
-            elif content == each.value.string_value:
-                return plain_label(each.labels.display_name)
-        return ""
+        return _enum_name(self._schema(_path(key)), content)
+
+    def argument(self, command: str, content: CanonicalValue) -> str:
+        """Returns the value that a command carries, as `value` does."""
+        if (part := self.parts.get(command)) is None:
+            return words.value(content)
+        quantity = part.content.command.request.quantity
+        name = _enum_name(_complex(part, quantity), content)
+        return name or words.value(content, quantity.unit)
+
+    def fields(self, key: str) -> dict[str, str]:
+        """Returns the display names of an object's fields by their names; each may be empty."""
+        fields = self._schema(_path(key)).object.fields
+        return {each.name: plain_label(each.labels.display_name) for each in fields}
 
     def choices(self, key: str) -> list[str]:
         """Returns the first values of an enum as `exact` does; none for any other type."""
@@ -89,6 +99,22 @@ class Vocabulary:
         """Returns whether a key's values are codes, of which a mean or a scale says nothing."""
         return self._schema(_path(key)).HasField("enum")
 
+    def _object(
+        self, key: str, content: CanonicalValue, write: Callable[[str, CanonicalValue], str]
+    ) -> str:
+        """Returns `(Length 13.4 m, Wall Foam)` for a small, flat object of the model; else ""."""
+        if not isinstance(content, dict) or not 0 < len(content) <= _FIELDS_MAX:
+            return ""
+        labels = self.fields(key)
+        if any(name not in labels or isinstance(x, list | dict) for name, x in content.items()):
+            return ""
+        texts = (
+            f"{label or name} {write(f'{key}/{name}', content[name])}"
+            for name, label in labels.items()
+            if name in content
+        )
+        return f"({', '.join(texts)})"
+
     def _label(self, segments: list[str]) -> str:
         """Returns the display name of a content, or of a field of an object."""
         if part := self.parts.get("/".join(segments)):
@@ -99,13 +125,26 @@ class Vocabulary:
 
     def _schema(self, path: str) -> ComplexSchema:
         part, keys = part_at(self.parts, path)
-        if part is None or not (schema := part.quantity_at(keys).schema).HasField("complex"):
-            return ComplexSchema()
-        return part.model.schemas[schema.complex]
+        return ComplexSchema() if part is None else _complex(part, part.quantity_at(keys))
 
 
 PLAIN: Final = Vocabulary()
 """The words for a twin without a model."""
+
+
+def _complex(part: Part, quantity: Quantity) -> ComplexSchema:
+    schema = quantity.schema
+    return part.model.schemas[schema.complex] if schema.HasField("complex") else ComplexSchema()
+
+
+def _enum_name(schema: ComplexSchema, content: CanonicalValue) -> str:
+    for each in schema.enum.values:
+        if each.value.HasField("int_value"):
+            if type(content) is int and content == each.value.int_value:
+                return plain_label(each.labels.display_name) or each.name
+        elif content == each.value.string_value:
+            return plain_label(each.labels.display_name)
+    return ""
 
 
 def _path(key: str) -> str:

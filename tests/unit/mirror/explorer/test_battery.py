@@ -17,19 +17,21 @@ from tests.unit.ledger import wire
 from tests.unit.mirror.graphs.conftest import _no_time_limit  # noqa: F401 - a fixture
 from tests.unit.mirror.graphs.plant import ADMIN, BUILT_US, GUEST, admit_guest, ask, hide
 from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import enum, model, prop, telemetry
+from tests.unit.twins.models.build import command, enum, model, obj, prop, telemetry
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.aas import repository
-from twinledger.mirror.explorer import map_canvas, updates, vocabulary
-from twinledger.mirror.explorer.pages import models
+from twinledger.mirror.explorer import drawings, map_canvas, updates, vocabulary
+from twinledger.mirror.explorer.pages import compare, models, sentences, twin, twins
 from twinledger.mirror.explorer.pages.chain import signatures_text
+from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.graphs import formats, maps, questions
 from twinledger.mirror.graphs.answers import Scope
-from twinledger.mirror.reading import chain, details, history, incoming, overview
-from twinledger.mirror.reading.answers import Quantity
+from twinledger.mirror.reading import chain, details, history, incoming, overview, plots
+from twinledger.mirror.reading.answers import ModelInUse, Quantity
 from twinledger.mirror.reading.filters import Filter
+from twinledger.twins.models.describing import own_parts
 from twinledger.v1.model_pb2 import Model
 
 PACK, PACK_2, TRUCK, ODD = (f"dtmi:utility:{n}" for n in ("Pack;1", "Pack;2", "Truck;1", "Odd;1"))
@@ -133,6 +135,64 @@ def test_an_update_is_marked_if_it_is_dated_before_an_earlier_one(database_url: 
         changes = (op.update_twin("a", set={"x": 1}, observed_at=n and BUILT_US + n) for n in times)
         mirrored.run(op.create_twin("a"), *changes)
         assert [each.time_us - BUILT_US for each in rows(mirrored, "a") if each.follows] == [9, 10]
+
+
+def test_an_old_sample_does_not_hide_in_a_batch_with_a_current_one(database_url: str):
+    with Mirrored(database_url) as mirrored:
+        mirrored.run(op.create_twin("a"))
+        now_us = rows(mirrored, "a")[0].time_us
+        mirrored.run(op.record("a", {"x": [(now_us - 40 * DAY_US, 65.0), (now_us, 90.0)]}))
+        created, batch = map(sentences.recording, rows(mirrored, "a"))
+        assert (created, batch.partition(" (")[2]) == ("", "up to 40 days later)")
+
+
+def test_booleans_have_a_chart_after_the_series_of_numbers(database_url: str):
+    with Mirrored(database_url) as mirrored:
+        door = [(BUILT_US, True), (BUILT_US + 1, False)]
+        record = op.record("a", {"door": door, "heat": [(BUILT_US, 4.0)]})
+        mirrored.run(op.create_twin("a", set={"on": True}), record)
+        charted = twin.values_to_chart(ask(mirrored, details.get, "a"), PLAIN, "reported/on")
+        assert [each.key for each in charted] == ["reported/on", HEAT, "telemetry/door"]
+        for key, names in (("on", ["true"]), ("door", ["false", "true"])):
+            drawing = drawings.of_plot(ask(mirrored, plots.plot, "a", key), PLAIN)
+            assert [*drawing.names.values()] == names
+
+
+def test_a_comparison_doubts_a_figure_with_backdated_or_too_few_readings(fleet: Mirrored):
+    pack, truck = (ask(fleet, plots.plot, each, HEAT) for each in ("pack", "truck"))
+    assert compare.doubts(pack, of_amount=True) == [
+        "2 of its readings came out of order, or for a time that had a value."
+    ]
+    assert compare.doubts(truck, of_amount=True) == ["Its amount is a guess from only 1 reading."]
+    assert not compare.doubts(truck, of_amount=False)
+
+
+def test_versions_of_a_kind_keep_its_name_and_other_namesakes_have_their_ids():
+    def names(*ids: str) -> list[str]:
+        used = tuple(ModelInUse(each, "Battery pack", 1) for each in ids)
+        return [*twins.model_names(twins.Menus(used, [], [])).values()]
+
+    assert names(PACK, PACK_2) == [f"Battery pack, from version {n} (1)" for n in (1, 2)]
+    assert names(PACK, ODD) == [f"{PACK} (1)", f"{ODD} (1)"]
+
+
+def test_a_chosen_kind_has_its_name_although_no_twin_has_exactly_that_model(fleet: Mirrored):
+    assert PACK_2 in twins.model_names(ask(fleet, twins.load_menus, PACK_2))
+
+
+def test_the_fields_of_an_object_and_the_value_of_a_command_have_the_models_words():
+    message = model(
+        PACK, prop("box", obj(length="double", wall=enum(1, 2))), command("go", enum(1, 2))
+    )
+    length = message.schemas[1].object.fields[0]
+    length.quantity.unit = "metre"
+    length.labels.display_name.add(language="en", text="Inner length")
+    words = vocabulary.Vocabulary(PACK, "", {each.path: each for each in own_parts(message)})
+    box: Any = {"wall": 2, "length": 13.42}
+    assert words.value("reported/box", box) == "(Inner length 13.4\xa0m, wall v1)"
+    assert words.exact("reported/box", box) == "(Inner length 13.42\xa0m, wall v1 (2))"
+    assert words.value("reported/box", {"other": 1}) == '{"other": 1}'
+    assert [words.argument(name, 2) for name in ("go", "stop")] == ["v1", "2"]
 
 
 def test_a_subtype_speaks_the_words_of_its_parent(fleet: Mirrored):

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.explorer import drawings
-from twinledger.mirror.explorer.pages.twin_charts import opening_length, points
+from twinledger.mirror.explorer.pages import compare
+from twinledger.mirror.explorer.pages.twin_charts import opening_length
 from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.reading.answers import Bucket, Chart
 from twinledger.mirror.reading.plots import Plot, Reading
@@ -27,7 +28,29 @@ def test_many_readings_keep_their_extremes_and_their_gaps() -> None:
     drawing = drawings.of_plot(Plot(replace(CHART, buckets=buckets)), PLAIN)
     assert drawing.is_band
     assert [[each[1:3] for each in run] for run in drawing.runs] == [[(65, 97)] * 3, [(65, 97)]]
-    assert points(CHART) == [(0, 97), (0, 65)]
+
+
+def test_a_band_is_not_drawn_across_months_without_readings() -> None:
+    buckets = tuple(replace(DIP, from_us=day * DAY_US, count=300) for day in (0, 120, 270))
+    assert len(drawings.of_plot(Plot(replace(CHART, buckets=buckets)), PLAIN).runs) == 3
+
+
+def test_monthly_readings_are_joined_even_if_each_came_twice() -> None:
+    times_us = [month * 30 * DAY_US for month in range(4)]
+    chart = replace(CHART, buckets=tuple(replace(DIP, from_us=each) for each in times_us))
+    readings = tuple(Reading(each, 97.0, each) for each in sorted(times_us * 2))
+    assert len(drawings.of_plot(Plot(chart, readings), PLAIN).runs) == 1
+
+
+def test_an_amount_across_a_gap_is_called_a_guess() -> None:
+    def doubts(*days: int) -> list[str]:
+        buckets = tuple(replace(DIP, from_us=n * DAY_US, to_us=(n + 1) * DAY_US) for n in days)
+        return compare.doubts(Plot(replace(CHART, buckets=buckets)), of_amount=True)
+
+    assert not doubts(0, 1, 3)
+    assert doubts(0, 1, 42) == [
+        "Its amount is a guess: it has no readings for 40 days after 3 Jan 1970 00:00 UTC."
+    ]
 
 
 def test_the_caption_of_equal_readings_names_their_value_once() -> None:

@@ -43,6 +43,12 @@ def test_the_periods_of_the_comparison_follow_the_viewers_calendar(period, hours
     assert to_us - from_us == hours * HOUR_US
 
 
+def test_a_bare_name_in_the_comparison_means_the_reported_value_as_in_rest():
+    keys = ["desired/speed", "reported/speed"]
+    named = [compare.key_named(each, keys) for each in ("speed", "desired/speed", "sped")]
+    assert named == ["reported/speed", "desired/speed", None]
+
+
 def test_a_mirror_that_is_behind_says_so_unless_it_merely_follows():
     starting = Progress(height=280, history_height=280, certified_height=285)
     assert "5 blocks to go" in frame.catching_up(starting)

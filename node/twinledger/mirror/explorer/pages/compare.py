@@ -10,8 +10,10 @@ from twinledger.client.local_time import Steps
 from twinledger.dtdl.conversion import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.explorer import (
     claims,
+    drawings,
     elements,
     frame,
     units,
@@ -23,9 +25,10 @@ from twinledger.mirror.explorer import (
 from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import filters, menus, model_scope, ranking
+from twinledger.mirror.reading import filters, menus, model_scope, plots, ranking
 from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
 from twinledger.mirror.reading.filters import Filter
+from twinledger.mirror.reading.plots import Plot
 from twinledger.mirror.reading.ranking import Statistic
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
@@ -34,6 +37,8 @@ _LISTED: Final = 20
 _CANDIDATES: Final = 100
 _INVITED_MODELS: Final = 6
 _AMOUNT: Final = "amount"
+_AMOUNT_READINGS_MIN: Final = 3
+"""Fewer readings do not show whether they are evenly spaced."""
 _ORDERS: Final = {
     _AMOUNT: "Amount",
     Statistic.MEAN: "Mean",
@@ -99,6 +104,19 @@ class _Question(NamedTuple):
             return claims.amount(twin, self.to_us - self.from_us) or (0, "")
         return getattr(twin, order or self.order) or 0, twin.unit
 
+    def text(self, twin: RankedTwin) -> str:
+        """Returns the figure by which a twin is ranked. One reading covers no known time."""
+        is_unknown = self.order == _AMOUNT and twin.count == 1 and twin.span is not None
+        return "unknown" if is_unknown else words.value(*self.figure(twin))
+
+
+class _Answer(NamedTuple):
+    """A ranking, the twins to list in the page's order, and the readings of the first."""
+
+    ranking: Ranking
+    ranked: list[RankedTwin]
+    plot: Plot | None
+
 
 def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Choice]:
     """Returns the numbers among what a filter's twins hold, series first, without enums."""
@@ -116,6 +134,12 @@ def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Ch
 def _usual_quantity(quantities: Sequence[_Choice]) -> _Choice:
     """Prefers one whose units convert, and then a rate."""
     return max(quantities, key=lambda each: (each.converts, each.is_rate))
+
+
+def key_named(path: str, keys: Sequence[str]) -> str | None:
+    """Returns the key that a path means, in the order of REST; a desired value comes last."""
+    meant = (path, *(f"{section}/{path}" for section in ("reported", "telemetry", "desired")))
+    return next((each for each in meant if each in keys), None)
 
 
 def bounds_us(period: str, now_us: int, zone: tzinfo) -> tuple[int, int]:
@@ -165,8 +189,12 @@ async def _question(visit: Visit, quantities: list[_Choice]) -> _Question:
         visit.parameter("by", _AMOUNT),
         visit.parameter("unit"),
     )
-    chosen = (each for each in quantities if path in (each.key, each.key.partition("/")[2]))
-    quantity = next(chosen, None) or _usual_quantity(quantities)
+    by_key = {each.key: each for each in quantities}
+    key = key_named(path, [*by_key])
+    quantity = by_key[key] if key else _usual_quantity(quantities)
+    if path and not key:
+        lacking = f"These twins have no number {excerpt(words.key(path))}"
+        elements.warnings([f"{lacking}, so they are compared by {quantity.name}."])
     if order not in _ORDERS or (order == _AMOUNT and not quantity.is_rate):
         order = Statistic.MEAN
     unit = unit if unit in quantity.units else ""
@@ -228,10 +256,10 @@ def _choices(visit: Visit, question: _Question, quantities: list[_Choice]) -> No
             PeriodFields("Compare").fill(question.from_us, question.to_us)
 
 
-async def _rank(visit: Visit, question: _Question) -> Ranking:
+async def _rank(visit: Visit, question: _Question) -> _Answer:
     if question.from_us >= question.to_us:
         raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
-    return await visit.ask(
+    answer = await visit.ask(
         ranking.rank,
         question.quantity.key,
         filters.parse(twins.chosen_terms(visit)),
@@ -242,10 +270,31 @@ async def _rank(visit: Visit, question: _Question) -> Ranking:
         limit=_CANDIDATES if question.order == _AMOUNT else _LISTED,
         unit=question.unit,
     )
+    ranked, plot = list(answer.twins), None
+    if question.order == _AMOUNT:
+        ranked = sorted(ranked, key=lambda twin: -question.figure(twin)[0])[:_LISTED]
+    if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
+        first, from_us, to_us = ranked[0], question.from_us, question.to_us
+        plot = await visit.ask(plots.plot, first.id, first.key, from_us=from_us, to_us=to_us)
+    return _Answer(answer, ranked, plot)
 
 
-def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
-    name, ranked = question.quantity.name, list(answer.twins)
+def doubts(plot: Plot, *, of_amount: bool) -> list[str]:
+    """Returns the reasons why a figure that comes from these readings may mislead."""
+    texts, count = [], sum(each.count for each in plot.chart.buckets)
+    if plot.irregular:
+        some = f"{'' if plot.examined else 'At least '}{plot.irregular:,} of its readings"
+        texts.append(f"{some} came out of order, or for a time that had a value.")
+    if of_amount and count < _AMOUNT_READINGS_MIN:
+        texts.append(f"Its amount is a guess from only {plural(count, 'reading')}.")
+    elif of_amount and (gap := drawings.longest_gap(plot)):
+        pause = f"{words.duration(gap[1] - gap[0])} after {words.moment(gap[0])}"
+        texts.append(f"Its amount is a guess: it has no readings for {pause}.")
+    return texts
+
+
+def _draw(visit: Visit, question: _Question, loaded: _Answer) -> None:
+    name, (answer, ranked, plot) = question.quantity.name, loaded
     elements.warnings(answer.warnings)
     if not ranked:
         with elements.card():
@@ -256,10 +305,14 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
             with elements.note():
                 elements.link("Go to the latest values", latest)
         return
-    if question.order == _AMOUNT:
-        ranked = sorted(ranked, key=lambda twin: -question.figure(twin)[0])[:_LISTED]
-    if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
-        _first(visit, question, ranked, answer.total)
+    if plot:
+        _first(visit, question, ranked, answer.total, plot)
+    if not is_series(question.quantity.key):
+        with elements.note(f"Only twins that were given a value of {name} in the period count. "):
+            order = f"{'' if question.order == Statistic.MIN else '-'}{question.quantity.key}"
+            kept = {each: visit.parameter(each) for each in ("q", "model", "owner")}
+            address = elements.address("/twins", kept | {"sort": order})
+            elements.link("List all by their present value", address)
     with elements.card():
         _table(visit, question, ranked)
     with elements.note(f"{len(ranked):,} of {plural(answer.total, 'twin')}. "):
@@ -321,8 +374,10 @@ def _reporters(twin: RankedTwin) -> str:
     return words.authors(twin.reporters.authors) + others if twin.span else "authors unknown here"
 
 
-def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: int) -> None:
-    """Adds the answer in one sentence."""
+def _first(
+    visit: Visit, question: _Question, ranked: list[RankedTwin], total: int, plot: Plot
+) -> None:
+    """Adds the answer in one sentence, and the doubts about it."""
     twin, *others = ranked
     best = question.figure(twin)[0]
     tied = [each.id for each in others if math.isclose(question.figure(each)[0], best)]
@@ -337,7 +392,7 @@ def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: i
     }[question.order]
     with elements.card(classes="apart"):
         with elements.line(classes="answer"):
-            elements.line(words.value(*question.figure(twin)), "figure")
+            elements.line(question.text(twin), "figure")
             with elements.line():
                 elements.text(f"Of {plural(total, 'twin')}, ")
                 elements.twin_link(twin.id, retired=twin.retired)
@@ -346,6 +401,11 @@ def _first(visit: Visit, question: _Question, ranked: list[RankedTwin], total: i
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = plural(twin.count, "reading")
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
+            if texts := doubts(plot, of_amount=question.order == _AMOUNT):
+                start, end = map(words.time_parameter, (question.from_us, question.to_us))
+                chart = {"chart": twin.key, "from": start, "to": end}
+                with elements.line(f"{' '.join(texts)} ", "attention"):
+                    elements.link("See its chart", elements.address(f"/twins/{twin.id}", chart))
         with elements.line(classes="beside"):
             if claim := _claim(visit, question, twin):
                 verifying.button(visit, claim, "Verify the figure")
@@ -361,11 +421,11 @@ def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
     largest = max(abs(question.figure(twin)[0]) for twin in ranked) or 1
     with elements.table((*headings, "Reported by"), [1, *range(3, len(headings) + 1)]) as cell:
         for twin in ranked:
-            figure, unit = question.figure(twin)
+            figure = question.figure(twin)[0]
             with cell(), elements.line():
                 elements.twin_link(twin.id, retired=twin.retired)
             with cell(), elements.line():
-                elements.text(words.value(figure, unit), "value")
+                elements.text(question.text(twin), "value")
                 if claim := _claim(visit, question, twin):
                     verifying.button(visit, claim, classes="button slight")
             with cell():

@@ -1,6 +1,7 @@
 """The list of models, and the page of one: its contents, its relatives and its twins."""
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.ledger.untrusted import shortened
@@ -21,6 +22,7 @@ _PAGE: Final = 25
 _CONTENTS_PAGE: Final = 100
 _RELATIVES_MAX: Final = 20
 _PARENTS_MAX: Final = 3
+_FIELDS_MAX: Final = 10
 _TYPE_MAX: Final = 600
 _CARDS: Final = {
     "property": "Properties",
@@ -161,6 +163,10 @@ def _row(cell: Callable[[], Tag], model: Description, part: Part) -> None:
             choices, unit = ", ".join(model.words.choices(key)), units.symbol(part.unit())
             text = shortened(f"one of {choices}" if choices else part.type_text, _TYPE_MAX)
             elements.text(f"{text}, in {unit}" if unit else text)
+        for name, title in islice(model.words.fields(key).items(), _FIELDS_MAX):
+            choices = ", ".join(model.words.choices(f"{key}/{name}"))
+            if meaning := ", one of ".join(filter(None, (title, choices))):
+                elements.note(shortened(f"{name}: {meaning}", _TYPE_MAX))
         if part.content.property.writable:
             elements.note("may have a desired value")
 

@@ -105,10 +105,11 @@ def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
     if named:
         elements.twin_link(change.twin_id, retired=change.twin_id in listed.retired)
         elements.text(" " if credited else ": ")
+    between = "; " if any(each.total > 1 for each in listed.readings) else ", "
     for position, (before, value) in enumerate(effects):
-        elements.text(f"{', ' if position else ''}{before}")
+        elements.text(f"{between if position else ''}{before}")
         elements.text(value, "value")
-    return f"{change.twin_id}: {', '.join(map(''.join, effects))}", credited
+    return f"{change.twin_id}: {between.join(map(''.join, effects))}", credited
 
 
 def _ranges(listed: Update) -> None:
@@ -126,17 +127,24 @@ def _ranges(listed: Update) -> None:
             elements.note(name + "; ".join(parts))
 
 
+def recording(listed: Update) -> str:
+    """Returns when an update was recorded; an empty text if that is the time that it states."""
+    recorded_us = listed.entry.update.origin.block_time_us
+    text = f"recorded {words.moment(recorded_us, listed.time_us)}"
+    earliest_us = min((each.earliest_us for each in listed.readings), default=listed.time_us)
+    if recorded_us - earliest_us > LATE_US:
+        at_most = "up to " if earliest_us < listed.time_us else ""
+        return f"{text} ({at_most}{words.duration(recorded_us - earliest_us)} later)"
+    return text if listed.follows or abs(recorded_us - listed.time_us) > _PROMPT_US else ""
+
+
 def _source(listed: Update, *, credited: bool) -> None:
     """Adds the line below an update: its authors, its recording, and why a rule made it."""
     origin = listed.entry.update.origin
-    recorded = f"recorded {words.moment(origin.block_time_us, listed.time_us)}"
-    delay_us = origin.block_time_us - listed.time_us
-    if delay_us > LATE_US:
-        recorded += f" ({words.duration(delay_us)} later)"
     with elements.note():
         if credited:
             elements.authors("by ", origin.authors, ", ")
-        if listed.follows or abs(delay_us) > _PROMPT_US:
+        if recorded := recording(listed):
             elements.text(f"{recorded}, ")
         elements.block_link(origin.height).classes("subtle")
         if _by_rule(listed.entry):
@@ -197,7 +205,7 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
             yield "event ", event_text(entry.update)
         case "send_command" if (command := operation.send_command).name:
             value = from_message(command.value) if command.HasField("value") else None
-            argument = "" if value is None else f" ({words.value(value)})"
+            argument = "" if value is None else f" ({model.argument(command.name, value)})"
             yield "command ", model.name(command.name) + argument
             yield f"due by {words.moment(command.deadline_us)}", ""
         case "create_twin":

@@ -77,14 +77,18 @@ def _is_document(twin: TwinDetail) -> bool:
     return bool(twin.contents) and all(is_file(each.path) for each in twin.contents)
 
 
-def _charted(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
-    """Returns the values with a chart: the chosen one and the first series, or else the newest."""
-    numbers = [each for each in twin.values.values() if words.is_number(each.value)]
-    series = [each for each in numbers if is_series(each.key) and each.key != chosen]
-    charted = [each for each in numbers if each.key == chosen] + series
+def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
+    """Returns the values with a chart: the chosen one and the first series, or else the newest.
+
+    Series of numbers come before those of enums and booleans.
+    """
+    drawable = [each for each in twin.values.values() if words.has_chart(each.value)]
+    numbers = [x for x in drawable if words.is_number(x.value) and not model.is_enum(x.key)]
+    ordered = {each.key: each for each in (*numbers, *drawable)}.values()
+    series = [each for each in ordered if is_series(each.key) and each.key != chosen]
+    charted = [each for each in drawable if each.key == chosen] + series
     # A document's files say more than a chart.
     changed = [] if _is_document(twin) else [each for each in numbers if each.version != 1]
-    changed = [each for each in changed if not model.is_enum(each.key)]
     return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
 
 
@@ -125,7 +129,7 @@ class _TwinPage:
         self._twin: TwinDetail | None = newest
         self._older: str | None = None
         self._proving: asyncio.Task[None] | None = None
-        charted = _charted(newest, model, visit.parameter("chart"))
+        charted = values_to_chart(newest, model, visit.parameter("chart"))
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:

@@ -86,7 +86,7 @@ def _public_row(
 ) -> None:
     key = value.key
     with cell():
-        if words.is_number(value.value) and key not in charted and not model.is_enum(key):
+        if words.has_chart(value.value) and key not in charted:
             elements.link(model.name(key), visit.address(chart=key), title="Show its chart")
         else:
             elements.text(model.name(key))
@@ -164,7 +164,8 @@ def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
                     elements.term(model.name(command.name), command.name, "value")
-                    elements.text("" if command.value is None else f" {words.value(command.value)}")
+                    if command.value is not None:
+                        elements.text(f" {model.argument(command.name, command.value)}")
                     with elements.note():
                         elements.authors("sent by ", [command.sender], f"; {_answer_text(command)}")
                 expired = not command.answered and command.deadline_us <= words.now_us()

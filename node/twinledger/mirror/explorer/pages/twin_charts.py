@@ -1,7 +1,6 @@
-"""The card of one number of a twin: its value at the slider's time, and its chart."""
+"""The card of one number or boolean of a twin: its value at the slider's time, and its chart."""
 
 from functools import partial
-from itertools import groupby
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -20,7 +19,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import plots
-from twinledger.mirror.reading.answers import Chart, TwinDetail, Value, is_series
+from twinledger.mirror.reading.answers import TwinDetail, Value, is_series
 from twinledger.mirror.reading.plots import Plot
 from twinledger.mirror.reading.sql.periods import Period
 
@@ -133,11 +132,12 @@ class ValueChart:
     def _window(self) -> _Window:
         if self._chosen:
             return _Window(*self._chosen)
-        length_us, to_us = _LENGTHS_US[self._length], self._newest.time_us + 1
+        length_us, newest_us = _LENGTHS_US[self._length], self._newest.time_us
         if length_us is None:
             return _Window(None, None)
-        if self._at_us is not None and self._at_us < to_us:
-            to_us -= (to_us - 1 - self._at_us) // length_us * length_us
+        # The slider may stand in a gap, where the chart would lack the value above it.
+        wanted_us = self._value.time_us if self._value else self._at_us or newest_us
+        to_us = newest_us + 1 - (newest_us - wanted_us) // length_us * length_us
         return _Window(to_us - length_us, to_us)
 
     async def _load(self) -> tuple[Plot, Period | None, int | None]:
@@ -178,12 +178,12 @@ class ValueChart:
             when = words.period(*chosen) if chosen else f"Times in {viewer_zone.name()}"
             elements.text(f" {when}.")
             if not chosen:
-                self._silence(plot.chart)
+                self._silence(plot)
         self._irregular(plot)
         elements.warnings(plot.chart.warnings)
 
-    def _silence(self, chart: Chart) -> None:
-        newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(chart)
+    def _silence(self, plot: Plot) -> None:
+        newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
         if not gap_us or now_us - newest.time_us <= gap_us:
             return
         silence = f" No readings since {words.moment(newest.time_us)}."
@@ -210,14 +210,3 @@ def _chosen_period(visit: Visit) -> Period | None:
     if from_us is None and to_us is None:
         return None
     return Period.of(from_us or 0, words.now_us() if to_us is None else to_us)
-
-
-def points(chart: Chart) -> list[tuple[int, float | None]]:
-    """Returns a line through each bucket's least and greatest value, with None in each gap."""
-    drawn, gap_us = list[tuple[int, float | None]](), drawings.gap_us(chart)
-    for bucket in chart.buckets:
-        if drawn and gap_us and bucket.from_us - drawn[-1][0] > gap_us:
-            drawn.append((bucket.from_us - 1, None))
-        numbers = (bucket.first, bucket.max, bucket.min, bucket.last)
-        drawn += [(bucket.from_us, each) for each, _ in groupby(numbers) if each is not None]
-    return drawn

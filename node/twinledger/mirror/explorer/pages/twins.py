@@ -51,10 +51,12 @@ def load_menus(view: View, model: str) -> Menus:
     )
     owners: list[str] = [member.name for member in consortium.current(view).members]
     used = menus.models_in_use(view)
-    counts = {each.model: each.twins for each in used}
+    counts, listed = {each.model: each.twins for each in used}, used[:_OPTIONS_MAX]
+    if model in model_scope.parents(view) and model not in counts:  # only its subtypes have twins
+        listed += (ModelInUse(model, vocabulary.of_model(view, model).label, 0),)
     with_subtypes = tuple(
         replace(each, twins=sum(counts.get(m, 0) for m in model_scope.family_of(view, each.model)))
-        for each in used[:_OPTIONS_MAX]
+        for each in listed
     )
     return Menus(with_subtypes, owners, ordered)
 
@@ -65,33 +67,38 @@ def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
     return filters.with_subtypes(pairs + filters.search_terms(visit.parameter("q")))
 
 
-def _model_names(choices: Menus) -> dict[str, str]:
-    """Returns each model's name, or its id where that is ambiguous, with its count."""
-    models = [each for each in choices.models if each.model]
-    names = [each.label or words.model(each.model) for each in models]
-    return {
-        each.model: f"{name if names.count(name) == 1 else each.model} ({each.twins:,})"
-        for each, name in zip(models, names, strict=True)
-    }
+def model_names(choices: Menus) -> dict[str, str]:
+    """Returns each model's name and count. Namesakes have their versions, or else their ids."""
+    names = {x.model: x.label or words.model(x.model) for x in choices.models if x.model}
+
+    def unique(model: str) -> str:
+        namesakes = [each for each, name in names.items() if name == names[model]]
+        stem, _, version = model.partition(";")
+        if not namesakes[1:]:
+            return names[model]
+        are_versions = all(each.startswith(f"{stem};") for each in namesakes)
+        return f"{names[model]}, from version {version}" if are_versions else model
+
+    return {x.model: f"{unique(x.model)} ({x.twins:,})" for x in choices.models if x.model}
 
 
 def kinds(visit: Visit, choices: Menus) -> None:
     """Adds the most used models as links. Choosing one drops the order."""
-    chosen, models = (
-        visit.parameter("model"),
-        dict(islice(_model_names(choices).items(), _CHIPS_MAX)),
-    )
-    if not (models or chosen):
+    chosen, names = visit.parameter("model"), model_names(choices)
+    models = dict(islice(names.items(), _CHIPS_MAX))
+    if chosen:
+        models[chosen] = names.get(chosen, chosen)
+    if not models:
         return
     with Tag("div", "chips kinds", role="group", aria_label="Kind"):
-        for model, name in {"": "All kinds", **models, **_kept(chosen, models)}.items():
+        for model, name in {"": "All kinds", **models}.items():
             link = elements.link(name, visit.address(model=model, after=None, sort=None), "chip")
             link.set(aria_current=True if model == chosen else None)
 
 
 def model_and_owner(visit: Visit, choices: Menus) -> None:
     """Adds the choice of an owner to a form, and of a model if `kinds` does not show them all."""
-    model, models, owner = visit.parameter("model"), _model_names(choices), visit.parameter("owner")
+    model, models, owner = visit.parameter("model"), model_names(choices), visit.parameter("owner")
     if len(models) > _CHIPS_MAX:
         elements.choice("Kind", "model", {"": "All", **models, **_kept(model, models)}, model)
     elif model:
@@ -151,7 +158,9 @@ async def show(visit: Visit) -> None:
             orders |= {f"-{each.key}": f"{name}, highest first", each.key: f"{name}, lowest first"}
         elements.choice("Order", "sort", orders | _kept(sort, orders), sort)
         Tag("button", "button", "Search", type="submit")
-    usual = [each.key for each in choices.quantities]
+    keys = [each.key for each in choices.quantities]
+    # An object that some twins have field by field would be a column with a warning.
+    usual = [key for key in keys if not any(each.startswith(f"{key}/") for each in keys)]
     await Region(
         "twins",
         lambda: visit.ask(_listing, chosen_terms(visit), sort, usual, after),
