@@ -25,7 +25,7 @@ from twinledger.mirror.aas.identifiers import (
 )
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import ListedTwin, TwinDetail
-from twinledger.mirror.reading.models import Models
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at
 from twinledger.twins.records import Origin
@@ -73,7 +73,7 @@ class Shells:
 
     def __init__(self, view: View) -> None:
         self.ids = Identifiers(view.scalar(select(schema.mirror.c.chain_id)))
-        self._models = Models(view)
+        self._models = models_of(view)
         self._components = cache(self._components_of)
 
     def _components_of(self, model_id: str) -> dict[str, str]:

@@ -25,8 +25,8 @@ from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.changes import ChangeRows
-from twinledger.mirror.database.connecting import Database, is_sqlite
-from twinledger.mirror.database.findings import Finding, Findings, streamed
+from twinledger.mirror.database.connecting import Database, is_sqlite, streamed
+from twinledger.mirror.database.findings import Finding, Findings
 from twinledger.mirror.database.history_rows import HistoryRows
 from twinledger.mirror.database.position import Position, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database

@@ -7,14 +7,14 @@ import os
 import re
 import sqlite3
 import time
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
-from sqlalchemy import Connection, QueuePool, create_engine, event
+from sqlalchemy import Connection, Executable, QueuePool, create_engine, event
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error, typed_errors
@@ -30,6 +30,7 @@ _WAIT_S: Final = 5
 """How long to wait for a connection or a lock."""
 _STEPS_BETWEEN_CLOCKS: Final = 20_000
 _SESSION_PROBES: Final = 8
+_STREAMED_ROWS: Final = 200
 _EXACT_DOUBLES: Final = "extra_float_digits = 3"
 """A database or a role may be set to 0, which rounds every double to 15 digits."""
 _POSTGRESQL_DEFAULTS: Final = {
@@ -250,6 +251,12 @@ def _server_process(driver: Any) -> int:
     (process,) = driver.execute("SELECT pg_backend_pid()", prepare=False).fetchone()
     driver.commit()
     return int(process)
+
+
+def streamed(connection: Connection, query: Executable) -> Generator[list[Any], None, None]:
+    """Yields the rows of a query, a few at a time."""
+    with connection.execute(query, execution_options={"yield_per": _STREAMED_ROWS}) as result:
+        yield from map(list, result.partitions())
 
 
 def refuse_when_late(connection: Connection, *_statement: object) -> None:

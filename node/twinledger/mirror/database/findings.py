@@ -2,14 +2,14 @@
 
 import sqlite3
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any, Final
+from typing import Final
 
 from google.protobuf.message import DecodeError
-from sqlalchemy import Connection, Executable, Table
+from sqlalchemy import Table
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
@@ -20,7 +20,6 @@ from twinledger.mirror.database.schema import Values
 
 FINDINGS_IN_A_TABLE_MAX: Final = 20
 _KEY_LENGTH_MAX: Final = 1_500
-_STREAMED_ROWS: Final = 200
 _STATE: Final = frozenset(table.name for table in (schema.records, *schema.STATE_TABLES))
 _DIFFERENCES: Final = """
     SELECT name, key, sum(stored), count(*) FROM rows GROUP BY name, key
@@ -111,12 +110,6 @@ class Findings:
                     problem = f"differs from {source}"
                 self.add(name, (key,), problem)
             self._scratch.execute("DELETE FROM rows")
-
-
-def streamed(connection: Connection, query: Executable) -> Generator[list[Any], None, None]:
-    """Yields the rows of a query, a few at a time."""
-    with connection.execute(query, execution_options={"yield_per": _STREAMED_ROWS}) as result:
-        yield from map(list, result.partitions())
 
 
 def _key_text(key: Values) -> str:

@@ -12,7 +12,7 @@ from typing import Final
 from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.explorer import words
-from twinledger.mirror.reading.units import models_of
+from twinledger.mirror.reading.models import models_of, path_label
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at, plain_label, unit_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity
@@ -43,16 +43,13 @@ class Vocabulary:
 
     def name(self, key: str) -> str:
         """Returns `State of health` for `telemetry/soh`, and `Depth (desired)`."""
-        segments = _path(key).split("/")
-        labels = [self._label(segments[: end + 1]) for end in range(len(segments))]
-        if not any(labels):
+        if not (name := path_label(self.parts, _path(key))):
             return words.key(key)
-        name = " / ".join(label or each for label, each in zip(labels, segments, strict=True))
         return f"{name} (desired)" if key.startswith("desired/") else name
 
     def relationship(self, name: str) -> str:
         """Returns a relationship's display name, or else `built into` for `builtInto`."""
-        return self._label([name]) or words.relationship(name)
+        return path_label(self.parts, name) or words.relationship(name)
 
     def unit(self, key: str) -> str:
         """Returns the unit of DTDL, such as `kilowattHour`; empty if there is none."""
@@ -114,14 +111,6 @@ class Vocabulary:
             if name in content
         )
         return f"({', '.join(texts)})"
-
-    def _label(self, segments: list[str]) -> str:
-        """Returns the display name of a content, or of a field of an object."""
-        if part := self.parts.get("/".join(segments)):
-            return plain_label(part.content.labels.display_name)
-        fields = self._schema("/".join(segments[:-1])).object.fields
-        named = (each.labels.display_name for each in fields if each.name == segments[-1])
-        return plain_label(next(named, ()))
 
     def _schema(self, path: str) -> ComplexSchema:
         part, keys = part_at(self.parts, path)

@@ -20,7 +20,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor
-from twinledger.mirror.reading.models import Models
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.content.records import Content, find_content, find_version
 from twinledger.twins.content.rights import may_hold, may_read
@@ -105,7 +105,7 @@ def _permitted(
     view: View, records: Sequence[Content], own_member: MemberName
 ) -> list[ContentDetail]:
     """Returns records with their units or refusals."""
-    models, details = Models(view), []
+    models, details = models_of(view), []
     for record in records:
         try:
             permit(view, record.reference, own_member)

@@ -9,7 +9,7 @@ from sqlalchemy import select
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.typed_values import fold
 from twinledger.mirror.reading.filters import keys_of
-from twinledger.mirror.reading.models import Models
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity
@@ -44,7 +44,7 @@ def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
     table, name = schema.models.c, keys_of(path)[0].partition("/")[2]
     query = select(table.model_id, table.transaction_id)
     registered = view.once("registrations", lambda: view.rows(query))
-    loaded = view.once(Models, lambda: Models(view))
+    loaded = models_of(view)
     result = defaultdict[Declaration, set[str]](set)
     for model, transaction_id in registered:
         if models is not None and model not in models:
@@ -52,7 +52,7 @@ def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
         try:
             declaration = _cache[transaction_id, model, name]
         except KeyError:
-            declaration = _declaration(loaded.parts(model), name)
+            declaration = in_parts(loaded.parts(model), name)
             if len(_cache) >= _CACHED_MAX:
                 _cache.clear()
             if declaration is None or len(declaration.names) <= _CACHED_NAMES_MAX:
@@ -71,7 +71,8 @@ def by_unit(declared: Declared) -> dict[str, frozenset[str]]:
     }
 
 
-def _declaration(parts: Mapping[str, Part], path: str) -> Declaration | None:
+def in_parts(parts: Mapping[str, Part], path: str) -> Declaration | None:
+    """Returns what one model, given by its parts, declares of a path."""
     part, segments = part_at(parts, path)
     if part is None or part.kind not in ("property", "telemetry"):
         return None

@@ -15,7 +15,7 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading import history, units
+from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
@@ -24,6 +24,7 @@ from twinledger.mirror.reading.answers import (
     TwinDetail,
     Value,
 )
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import fetching, rights
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
@@ -49,7 +50,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     twin, moment = view.twin(twin_id), Moment.of(view, time_us)
     if moment.from_history:
         twin = _earlier_record(moment, twin)
-    models, commands = units.models_of(view), _commands(moment, twin.twin_id)
+    models, commands = models_of(view), _commands(moment, twin.twin_id)
     every = sorted(_parts(moment, twin.twin_id), key=attrgetter("key"))
     contents = _contents(moment, twin.twin_id)
     keys = (*commands, *(each.path for each in contents), *(part.key for part in every))
@@ -127,7 +128,7 @@ def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
 
 def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Value]:
     """Returns values with their display names, and the units in which they were written."""
-    models, change = units.models_of(view), schema.changes.c
+    models, change = models_of(view), schema.changes.c
     described = [models.described(twin.model, part) for part in parts]
     if not any(each.unit for each in described):
         return described

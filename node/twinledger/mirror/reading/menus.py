@@ -17,7 +17,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import chain, model_scope
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
-from twinledger.mirror.reading.models import Models
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
@@ -41,7 +41,7 @@ _STRAY_GAP_US: Final = 366 * DAY_US
 
 def models_in_use(view: View) -> tuple[ModelInUse, ...]:
     """Returns the models of visible twins, the most used first."""
-    models, used = Models(view), twins_by_model(view)[:MODELS_MAX]
+    models, used = models_of(view), twins_by_model(view)[:MODELS_MAX]
     return tuple(ModelInUse(model, models.label(model), twins) for model, twins in used)
 
 
@@ -70,7 +70,7 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
     Cut a menu in this order, or one twin with many early names would crowd out all others. A unit
     is given only if all models that name one agree.
     """
-    models, by_key, holders = Models(view), dict[str, list[Quantity]](), Counter[str]()
+    models, by_key, holders = models_of(view), dict[str, list[Quantity]](), Counter[str]()
     for model, ids in _examined(view, where, TWINS_EXAMINED):
         for table, key in _holders():
             held = select(key.label("key"), table.c.number).where(

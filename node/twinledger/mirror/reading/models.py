@@ -42,10 +42,36 @@ class Models(dict[str, Model]):
     def unit_and_label(self, model_id: str, key: str) -> tuple[str, str]:
         """Returns the unit and the display name of a property or series; each may be empty."""
         by_path, path = self.parts(model_id), key.partition("/")[2]
-        names = by_path[path].content.labels.display_name if path in by_path else ()
-        return self.unit(model_id, key), describing.plain_label(names)
+        label = _label(by_path, path) if path in by_path else path_label(by_path, path)
+        return self.unit(model_id, key), label
 
     def described(self, model_id: str, value: Value) -> Value:
         """Returns a value with its unit and display name."""
         unit, label = self.unit_and_label(model_id, value.key)
         return replace(value, unit=unit, label=label) if unit or label else value
+
+
+def models_of(view: View) -> Models:
+    """Returns the registered models, each of which is loaded once in a question."""
+    return view.once(Models, lambda: Models(view))
+
+
+def path_label(parts: Mapping[str, describing.Part], path: str) -> str:
+    """Returns `Box / Inner length` for `box/len`; empty if no segment has a display name."""
+    segments = path.split("/")
+    labels = [_label(parts, "/".join(segments[: end + 1])) for end in range(len(segments))]
+    if not any(labels):
+        return ""
+    return " / ".join(label or each for label, each in zip(labels, segments, strict=True))
+
+
+def _label(parts: Mapping[str, describing.Part], path: str) -> str:
+    """Returns the display name of a content, or of a field of an object."""
+    if path in parts:
+        return describing.plain_label(parts[path].content.labels.display_name)
+    part, keys = describing.part_at(parts, path)
+    if part is None or not (schema := part.quantity_at(keys[:-1]).schema).HasField("complex"):
+        return ""
+    fields = part.model.schemas[schema.complex].object.fields
+    named = (each.labels.display_name for each in fields if each.name == keys[-1])
+    return describing.plain_label(next(named, ()))

@@ -9,6 +9,7 @@ from sqlalchemy import literal, select
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.reading import units
 from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import fetching, typed_lookups
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
@@ -51,7 +52,7 @@ def of_twin(view: View, twin_id: str, path: str, time_us: int | None) -> Value |
     model = view.scalar(select(moment.field(literal(twin_id), "model"))) or ""
     if value is None:
         return None
-    return units.as_written(view, {twin_id: units.models_of(view).described(model, value)})[twin_id]
+    return units.as_written(view, {twin_id: models_of(view).described(model, value)})[twin_id]
 
 
 def _field(whole: Value, field: str, value: CanonicalValue) -> Value:

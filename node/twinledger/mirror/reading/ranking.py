@@ -19,6 +19,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import arrivals, samples, units
 from twinledger.mirror.reading.answers import Bucket, RankedTwin, Ranking, Unconverted
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.predicates import Predicate
 from twinledger.mirror.reading.sql import buckets, rights
@@ -144,7 +145,7 @@ def _holders(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select
 
 def _units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
     """Returns the units of all models that the twins have had; "" stands for none."""
-    change, models = schema.changes.c, units.models_of(view)
+    change, models = schema.changes.c, models_of(view)
     query = select(change.text).where(change.key == "model", change.height <= view.height)
     return {
         models.unit(model, key)

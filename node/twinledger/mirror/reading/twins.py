@@ -15,6 +15,7 @@ from twinledger.mirror.reading import path_values, units, warnings
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series
 from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -74,9 +75,7 @@ def _earlier_unit(view: View, twins: Sequence[ListedTwin]) -> Iterator[str]:
     """Yields a warning if a migration left a listed value in the unit of an earlier model."""
     for twin in twins:
         for path, value in twin.values.items():
-            if value.unit and value.unit != (
-                unit := units.models_of(view).unit(twin.model, value.key)
-            ):
+            if value.unit and value.unit != (unit := models_of(view).unit(twin.model, value.key)):
                 yield (
                     f"{twin.id} has {path} in {value.unit}, from an earlier model. Filters and"
                     f" sorting read it as {unit} until it is written again."
@@ -164,7 +163,7 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
 
 
 def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:
-    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), units.models_of(view)
+    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), models_of(view)
     fields = [
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
         for name in ("model", "owner", "retired")

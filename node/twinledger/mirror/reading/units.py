@@ -13,7 +13,7 @@ from twinledger.dtdl.conversion import SAME, Conversion, conversion, unit_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
-from twinledger.mirror.reading.models import Models
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
 
@@ -34,11 +34,6 @@ def parse_unit(text: str | None) -> str:
         return "" if text is None else unit_named(text)
     except ValueError as error:
         raise LedgerError(Code.BAD_REQUEST, f"to_unit: {error}") from None
-
-
-def models_of(view: View) -> Models:
-    """Returns the registered models, each of which is loaded once in a question."""
-    return view.once("models", lambda: Models(view))
 
 
 def eras_by_twin(view: View, twin_ids: Sequence[str], key: str) -> dict[str, list[Era]]:

@@ -6,7 +6,7 @@ No warning and no refusal depends on a twin or a value that the reader may not s
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, islice
 from typing import Final
 
 from sqlalchemy import select
@@ -14,10 +14,11 @@ from sqlalchemy import select
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind
+from twinledger.mirror.database.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
 from twinledger.mirror.reading import declarations, model_scope, operand_checks
 from twinledger.mirror.reading.filters import EVERY_TWIN, SEARCH, Filter, Operator
-from twinledger.mirror.reading.menus import twins_by_model
+from twinledger.mirror.reading.menus import MODELS_EXAMINED, twins_by_model
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.predicates import Predicate
 from twinledger.mirror.reading.sql import rights, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -103,6 +104,7 @@ def _of_filter(
         if (where.owner,) not in view.rows(names):
             yield f"There is no member {excerpt(where.owner)}."
     if is_empty and where.words:
+        yield from islice(_of_enum_names(scope), 1)
         table = alias(schema.typed_values, "warnings").c
         if _has_row(
             _scope(view, replace(where, words=())), table.twin_id, table.key, table.position < 0
@@ -122,6 +124,19 @@ def _of_filter(
             yield from _of_private(scope, path)
         if predicate.comparisons:
             yield from _of_split(scope, path)
+
+
+def _of_enum_names(scope: Selection) -> Iterator[str]:
+    """Yields the filter for each name of an enum's value that a search's words are in."""
+    view, words = scope.view, [fold(each) for each in scope.where.words]
+    used = (m for m, _ in twins_by_model(view) if scope.models is None or m in scope.models)
+    for model in islice(used, MODELS_EXAMINED):
+        parts = models_of(view).parts(model)
+        for path in parts:
+            declaration = declarations.in_parts(parts, path)
+            for name, _ in declaration.names if declaration else ():
+                if all(each in name for each in words):
+                    yield f'A search does not see the names of values. Filter with {path}="{name}".'
 
 
 def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Iterator[str]:

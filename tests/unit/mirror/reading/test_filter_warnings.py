@@ -20,6 +20,7 @@ from twinledger.mirror.graphs import questions
 from twinledger.mirror.graphs.answers import Graph, Question, Scope
 from twinledger.mirror.reading import ranking, twins
 from twinledger.mirror.reading.filters import parse
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
@@ -36,6 +37,13 @@ STATE = {
     "@type": "Enum",
     "valueSchema": "string",
     "enumValues": [{"name": "running", "enumValue": "RUN"}, {"name": "off", "enumValue": "OFF"}],
+}
+BOX = {
+    "@type": "Object",
+    "fields": [
+        {"name": "len", "displayName": "Inner length", "schema": "double"},
+        {"name": "lid", "schema": "boolean"},
+    ],
 }
 ICCID = "89490200001234567890"
 
@@ -72,7 +80,7 @@ MODELS = [
         *(measured("temp", "Temperature", "degreeFahrenheit"), measured("size", "Mass", "gram")),
         measured("power", "Power", "kilowatt"),
     ),
-    interface(BLOWER, extends=FAN),
+    interface(BLOWER, prop("box", BOX) | {"displayName": "Casing"}, extends=FAN),
 ]
 TWINS: dict[str, tuple[str, Any]] = {
     "a": (FAN, {"serial": "58213", "due": "2021-05-04T10:00:00+09:00", "status": 1, "temp": 30}),
@@ -148,6 +156,7 @@ def ask(mirrored, query, reader="utility/admin"):
         ("power.gt=0", "e"),
         (f"serial={ICCID}", "f"),
         ("*.contains=2024-10-01", "i"),
+        ('status="second life"', "b"),
     ],
 )
 def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
@@ -179,6 +188,7 @@ def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
         ("flow.in=[3]", "", "has flow."),
         ("wave/points=1999", "", "at most 1,000 items"),
         ("*.contains=nothing", "", "the first 1,000 items"),
+        (f"*.contains=Second&model={BLOWER}", "", 'Filter with status="second life"'),
         ("id=h&columns=site", "h", "field by field"),
         (f"model={FAN}", "abf", f"left out: {BLOWER}, {LATER}"),
         ("model=Fan", "g", "Fan is a free label here"),
@@ -247,3 +257,18 @@ def test_a_column_without_units_says_that_it_mixes_them(mirrored):
         view = View.open(connection, "utility/admin", 0)
         (warning,) = twins.page(view, columns=["temp"], shows_units=False).warnings
     assert "degreeCelsius and degreeFahrenheit" in warning
+
+
+@pytest.mark.parametrize(
+    ("path", "label"),
+    [
+        ("box", "Casing"),
+        ("box/len", "Casing / Inner length"),
+        ("box/lid", "Casing / lid"),
+        ("x/y", ""),
+    ],
+)
+def test_a_field_of_an_object_goes_by_its_display_names(mirrored, path, label):
+    with mirrored.database.reading(None) as connection:
+        models = models_of(View.open(connection, "utility/admin", 0))
+        assert models.unit_and_label(BLOWER, f"reported/{path}") == ("", label)

@@ -321,7 +321,7 @@ def _draw(visit: Visit, question: _Question, loaded: _Answer) -> None:
             if answer.total > len(answer.twins):
                 elements.text(f"The {len(answer.twins)} with the highest mean were compared. ")
         if question.order == Statistic.INCREASE:
-            elements.text("An increase counts from the last reading before the period. ")
+            elements.text("An increase counts from the last reading up to the period's start. ")
         elif is_series(question.quantity.key) and not question.has_whole_hours:
             elements.text("Figures have proofs only for ")
             elements.link("whole hours of UTC", _in_whole_hours(visit, question))

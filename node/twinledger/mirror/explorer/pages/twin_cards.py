@@ -147,7 +147,7 @@ def _value(model: Vocabulary, key: str, content: CanonicalValue, unit: str) -> N
 def _clocks(origin: Origin, sampled_us: int | None = None) -> None:
     stated_us = origin.observed_at_us if sampled_us is None else sampled_us
     recorded = f"recorded {words.moment(origin.block_time_us, stated_us)}"
-    with elements.note():
+    with elements.line(classes="note clocks"):
         elements.authors("by ", origin.authors)
         if stated_us is not None:
             elements.line(f"observed {words.moment(stated_us)}")

@@ -12,8 +12,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import FromClause, Select, and_, case, or_, select, true
 
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.database.connecting import refuse_when_late
-from twinledger.mirror.database.findings import streamed
+from twinledger.mirror.database.connecting import refuse_when_late, streamed
 from twinledger.mirror.database.typed_values import Item, Kind, items_of
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.predicates import Predicate
