@@ -27,7 +27,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.ledger import writer_of
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender, rejected
-from twinledger.client.writing import precautions
+from twinledger.client.writing import time_checks
 from twinledger.client.writing.writer import Writer
 from twinledger.connectors import Kind, Reading
 from twinledger.ledger.limits import HOUR_US
@@ -282,14 +282,14 @@ def test_a_stream_reads_nothing_for_fresh_values_and_once_for_a_backlog(plant, t
                 assert len([each.receipt async for each in ledger.submit_many(backlog)]) == 100
             assert reads == [twin]
 
-    monkeypatch.setattr(precautions, "THOROUGH_READS", 0)
+    monkeypatch.setattr(time_checks, "THOROUGH_READS", 0)
     monkeypatch.setattr(PlainReads, "twin", counted)
     asyncio.run(run())
 
 
 def test_filling_gaps_fetches_a_bounded_number_of_samples(ledger, twin, monkeypatch):
-    monkeypatch.setattr(precautions, "_COMPARED_MAX", 25)
-    monkeypatch.setattr(precautions, "_TRUST_SECONDS", 10**9)
+    monkeypatch.setattr(time_checks, "_COMPARED_MAX", 25)
+    monkeypatch.setattr(time_checks, "_TRUST_SECONDS", 10**9)
     ledger.submit(
         ops.create_twin(twin), ops.record(twin, {"s": [(START_US + 9 * n, n) for n in range(10)]})
     )

@@ -15,7 +15,7 @@ from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.hints import warn_if_no_series
+from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.model_lists import Listing
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.recorded_samples import read_samples

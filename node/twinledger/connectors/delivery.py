@@ -171,7 +171,7 @@ class Delivery:
                 raise failure  # if it has expired, the next round signs anew, before any later row
 
         writer, rejection = writer_of(ledger), None
-        warnings = await writer.precautions.warnings(load.operations, None)
+        warnings = await writer.time_checks.warnings(load.operations, None)
         try:
             await writer.send(load.operations, attempt, None)
         except Rejected as error:

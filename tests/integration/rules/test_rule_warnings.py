@@ -14,7 +14,7 @@ from twinledger.client import Identity, Permission, RuleLacksRight, SyncLedger, 
 from twinledger.client import operations as ops
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.warning import LedgerWarning
-from twinledger.client.writing.precautions import Precautions
+from twinledger.client.writing.time_checks import TimeChecks
 from twinledger.devnet.layout import Layout
 
 DAY_US = 86_400 * 10**6
@@ -147,7 +147,7 @@ def test_samples_that_a_require_misses_warn_without_a_read_for_each_call(
     assert "a backdated sample" in warned(ledger.rules.add, rule, accept=True)
     assert not record(5)
     assert "These samples are older" in record(1)
-    monkeypatch.setattr(Precautions, "_needs_read", lambda *_: False)  # these times are old
+    monkeypatch.setattr(TimeChecks, "_needs_read", lambda *_: False)  # these times are old
     for read in ("twin", "rule_page"):
         monkeypatch.setattr(PlainReads, read, None)
     assert not record(6)

@@ -7,6 +7,7 @@ another node) and ``plain_reads``; ``light_client`` (the newest certified head) 
 and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams``,
 ``verified_access`` and ``verified_models``; ``proven_records`` and ``proven_trace`` (from claims to
 records); ``agreement`` (reads while certification lags); ``whole_twins`` (lists with properties);
-``past`` (twins as they were); ``recorded_samples`` (samples, checked against their totals); and
-``twin_requests`` (the messages that both kinds of reads take).
+``past`` (twins as they were); ``recorded_samples`` (samples, checked against their totals);
+``twin_requests`` (the messages that both kinds of reads take); and ``best_effort`` with
+``model_lists`` (reads for warnings and for subtypes).
 """

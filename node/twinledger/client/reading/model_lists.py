@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.hints import best_effort, some
+from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads

@@ -5,7 +5,7 @@ Every transaction of a client passes through here before it is sent or simulated
 would make a write wait for certification. They name only rules and models, which are public, and
 what the caller may read of a twin.
 
-Read in this order: ``lookout`` (which operations are examined, and what that may cost), ``known``
+Read in this order: ``lookout`` (which operations are examined, and what that may cost), ``cache``
 (what it reads and remembers), then ``twin_changes``, ``rule_changes``, ``targets`` and
 ``new_data``, which find the warnings, and ``rights``, which the first three share.
 """

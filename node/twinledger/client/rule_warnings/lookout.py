@@ -12,7 +12,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_warnings import new_data, rule_changes, targets, twin_changes
-from twinledger.client.rule_warnings.known import Known
+from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.rule_warnings.rights import Outlook
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
@@ -49,7 +49,7 @@ class Lookout:
     def __init__(self, session: Session, sender: Sender) -> None:
         reads = PlainReads(session)
         self._session = session
-        self._known = Known(reads, Models(sender, reads))
+        self._cache = RuleCache(reads, Models(sender, reads))
 
     async def before(
         self,
@@ -63,24 +63,24 @@ class Lookout:
         examined = [each for each in operations if _is_examined(each)]
         if not examined:
             return
-        known, kinds = self._known, {each.WhichOneof("kind") for each in examined}
+        cache, kinds = self._cache, {each.WhichOneof("kind") for each in examined}
         age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
         is_fresh = False
         if kinds <= _IN_STREAMS:
             age, seconds = _STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
-            is_fresh = known.is_fresh(age)
-            if is_fresh and not (known.on_series if kinds == {"record"} else known.rules):
+            is_fresh = cache.is_fresh(age)
+            if is_fresh and not (cache.on_series if kinds == {"record"} else cache.rules):
                 return
         try:
             async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
                 if not is_fresh:
-                    await known.refresh(age)
+                    await cache.refresh(age)
                 warnings = await self._warnings(operations, examined, member)
         except (LedgerError, TimeoutError) as error:
             # Any other error is about the transaction or its sender, and the ledger will report it.
             is_unanswered = not isinstance(error, LedgerError) or error.code in RETRYABLE
             warnings = [_UNCHECKED] if is_unanswered and kinds & _ENDING_RULES else []
-            known.give_up()
+            cache.give_up()
         warn(map(printable, dict.fromkeys(warnings)))
 
     async def before_item(
@@ -98,29 +98,29 @@ class Lookout:
     async def _warnings(
         self, operations: Sequence[Operation], examined: Sequence[Operation], member: str
     ) -> list[str]:
-        known, now_us = self._known, self._session.time.now_us
-        warnings = await rule_changes.of_rules(known, member, operations, now_us)
-        for twin_id in filter(None, dict.fromkeys(map(twin_changes.changed_twin, examined))):
-            warnings += await twin_changes.of_twin(known, twin_id, operations, now_us)
+        cache, now_us = self._cache, self._session.time.now_us
+        warnings = await rule_changes.of_rules(cache, member, operations, now_us)
+        for twin_id in filter(None, dict.fromkeys(map(twin_changes.affected_twin, examined))):
+            warnings += await twin_changes.of_twin(cache, twin_id, operations, now_us)
         for removed in filter(None, (each.propose.remove_member.member for each in examined)):
-            warnings += rule_changes.of_removal(known, removed)
+            warnings += rule_changes.of_removal(cache, removed)
         if models := [e.register_model.model for e in examined if e.HasField("register_model")]:
-            warnings += await new_data.of_models(known, models)
+            warnings += await new_data.of_models(cache, models)
         for model_id in filter(None, dict.fromkeys(each.create_twin.model for each in examined)):
-            warnings += await new_data.of_creation(known, member, model_id)
-        warnings += await targets.of_relationships(known, operations)
+            warnings += await new_data.of_creation(cache, member, model_id)
+        warnings += await targets.of_relationships(cache, operations)
         puts = [each.put_content for each in examined if each.HasField("put_content")]
-        warnings += await new_data.of_private_values(known, puts)
+        warnings += await new_data.of_private_values(cache, puts)
         records = [each.record for each in examined if each.HasField("record")]
-        return warnings + await new_data.of_samples(known, records, now_us)
+        return warnings + await new_data.of_samples(cache, records, now_us)
 
     def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:
         """Forgets what a transaction has outdated, and warns of each rule that failed after it."""
         for event in receipt.events:
             if event.kind in _RULE_EVENTS:
-                self._known.expire()
+                self._cache.expire()
             elif event.kind in _TWIN_EVENTS:
-                self._known.writing.pop(event.subject, None)
+                self._cache.writing.pop(event.subject, None)
         if receipt.firings:
             outcome = ("would fail", "would take") if simulated else ("failed", "took")
             texts = (
@@ -136,9 +136,9 @@ class Lookout:
 
     async def of_acceptance(self, member: str, rule: RuleRecord) -> list[str]:
         """Returns the warnings for a member that accepts a version, or has accepted it."""
-        await self._known.refresh(0.0)
-        outlook = Outlook(self._known, self._session.time.now_us)
-        warnings = await rule_changes.of_acceptance(self._known, member, rule, outlook)
+        await self._cache.refresh(0.0)
+        outlook = Outlook(self._cache, self._session.time.now_us)
+        warnings = await rule_changes.of_acceptance(self._cache, member, rule, outlook)
         return [*map(printable, warnings)]
 
 
@@ -152,4 +152,4 @@ def _is_examined(operation: Operation) -> bool:
         return not is_file(operation.put_content.path)
     if kind == "propose":
         return operation.propose.HasField("remove_member")
-    return kind != "put_access_rule" or bool(twin_changes.changed_twin(operation))
+    return kind != "put_access_rule" or bool(twin_changes.affected_twin(operation))

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from twinledger.client.records.rules import RuleRecord
-from twinledger.client.rule_warnings.known import Known
+from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.rule_text.coverage import left_out, omission
 from twinledger.twins.rules.definitions import overlap
 from twinledger.v1.content_pb2 import PutContent
@@ -21,33 +21,33 @@ _RECENT_US: Final = 60_000_000
 """A lone sample that is no older is taken to be its series' newest, unless the twin is known."""
 
 
-async def of_models(known: Known, models: Sequence[Model]) -> list[str]:
+async def of_models(cache: RuleCache, models: Sequence[Model]) -> list[str]:
     """Returns a warning for each member's rule that leaves out some of the models to register."""
-    if not any(each.definition.model for each in known.rules):
+    if not any(each.definition.model for each in cache.rules):
         return []
     new = {each.id: [*each.extends] for each in models}
-    older = await known.ancestry({it for each in new.values() for it in each} - new.keys())
-    members = sorted({member for each in known.rules for member in each.accepted_by})
+    older = await cache.ancestry({it for each in new.values() for it in each} - new.keys())
+    members = sorted({member for each in cache.rules for member in each.accepted_by})
     parents = {**older, **new}
-    return [text for member in members for text in _omissions(known, member, [*new], parents)]
+    return [text for member in members for text in _omissions(cache, member, [*new], parents)]
 
 
-async def of_creation(known: Known, member: str, model_id: str) -> list[str]:
+async def of_creation(cache: RuleCache, member: str, model_id: str) -> list[str]:
     """Returns a warning for each rule of a member that leaves out the model of its new twin."""
-    if (member, model_id) in known.creating:
-        return known.creating[member, model_id]
-    if all(each.definition.model in ("", model_id) for each in known.rules):
+    if (member, model_id) in cache.creating:
+        return cache.creating[member, model_id]
+    if all(each.definition.model in ("", model_id) for each in cache.rules):
         return []
-    if model_id not in (ancestry := await known.ancestry([model_id])):
+    if model_id not in (ancestry := await cache.ancestry([model_id])):
         return []
-    known.creating[member, model_id] = _omissions(known, member, [model_id], ancestry)
-    return known.creating[member, model_id]
+    cache.creating[member, model_id] = _omissions(cache, member, [model_id], ancestry)
+    return cache.creating[member, model_id]
 
 
 def _omissions(
-    known: Known, member: str, model_ids: Sequence[str], parents: Mapping[str, Sequence[str]]
+    cache: RuleCache, member: str, model_ids: Sequence[str], parents: Mapping[str, Sequence[str]]
 ) -> list[str]:
-    own = [each for each in known.rules if member in each.accepted_by]
+    own = [each for each in cache.rules if member in each.accepted_by]
     definitions, wanted = [each.definition for each in own], set(model_ids)
     return [
         f"The rule {rule.id}, which {member} has accepted, {omission(rule.definition, omitted)}."
@@ -56,15 +56,15 @@ def _omissions(
     ]
 
 
-async def of_private_values(known: Known, puts: Sequence[PutContent]) -> list[str]:
+async def of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> list[str]:
     """Returns a warning for each rule that reads a property which gets a private value."""
     warnings, reads_left = [], _TWINS_READ_MAX
     for put in puts:
-        rules = [rule for rule, path in known.on_properties if overlap(put.path, path)]
-        writing = known.writing.get(put.twin_id)
+        rules = [rule for rule, path in cache.on_properties if overlap(put.path, path)]
+        writing = cache.writing.get(put.twin_id)
         if rules and writing is None and reads_left:
             reads_left -= 1
-            writing = await known.start_writing(put.twin_id)
+            writing = await cache.start_writing(put.twin_id)
         warnings += [
             f"The rule {each.id} does not see private values, so for it {put.path} is missing."
             for each in rules
@@ -73,7 +73,7 @@ async def of_private_values(known: Known, puts: Sequence[PutContent]) -> list[st
     return warnings
 
 
-async def of_samples(known: Known, records: Sequence[Record], now_us: int) -> list[str]:
+async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[str]:
     """Returns a warning for each rule that will not see some of a transaction's samples."""
     spans: dict[tuple[str, str], tuple[int, int]] = {}
     for record in records:
@@ -87,10 +87,10 @@ async def of_samples(known: Known, records: Sequence[Record], now_us: int) -> li
     for (twin_id, series), (count, newest_us) in spans.items():
         rules = [
             rule
-            for rule, path in known.on_series
+            for rule, path in cache.on_series
             if overlap(series, path) and rule.definition.twin_id in ("", twin_id)
         ]
-        writing = known.writing.get(twin_id)
+        writing = cache.writing.get(twin_id)
         if writing is None:
             is_doubtful = count > 1 or newest_us < now_us - _RECENT_US
         else:
@@ -99,7 +99,7 @@ async def of_samples(known: Known, records: Sequence[Record], now_us: int) -> li
         is_news = any((each.id, series) not in warnings for each in rules)
         if is_doubtful and is_news and reads_left:
             reads_left -= 1
-            writing = await known.start_writing(twin_id)
+            writing = await cache.start_writing(twin_id)
         if writing is None:
             continue
         is_backdated = newest_us < writing.latest_us.get(series, newest_us)

@@ -9,7 +9,7 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
 from twinledger.client.rule_rights import MissingRight, missing_rights, visible_policy
-from twinledger.client.rule_warnings.known import Known, harmless, relationships_of
+from twinledger.client.rule_warnings.cache import RuleCache, harmless, relationships_of
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access_rules import Permission, read_rule, read_sign_off
@@ -21,8 +21,8 @@ _SPELLED_OUT_MAX: Final = 8
 class Outlook:
     """The twins' owners and policies as they would be after some operations."""
 
-    def __init__(self, known: Known, now_us: int, operations: Sequence[Operation] = ()) -> None:
-        self._known = known
+    def __init__(self, cache: RuleCache, now_us: int, operations: Sequence[Operation] = ()) -> None:
+        self._cache = cache
         self._now_us = now_us
         self._operations = operations
         self._policies: dict[str, TwinPolicy | None] = {}
@@ -50,7 +50,7 @@ class Outlook:
 
     async def _policy(self, twin_id: str) -> TwinPolicy | None:
         if twin_id not in self._policies:
-            policy = await visible_policy(self._known.reads, twin_id)
+            policy = await visible_policy(self._cache.reads, twin_id)
             self._policies[twin_id] = policy and _changed(policy, twin_id, self._operations)
         return self._policies[twin_id]
 

@@ -7,7 +7,7 @@ from twinledger.client import rule_checking
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import SAMPLED_TWINS, sampled_twins
-from twinledger.client.rule_warnings.known import Known, harmless
+from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.transaction import TransactionId
@@ -21,7 +21,7 @@ _NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)
 
 
 async def of_rules(
-    known: Known, member: str, operations: Sequence[Operation], now_us: int
+    cache: RuleCache, member: str, operations: Sequence[Operation], now_us: int
 ) -> list[str]:
     """Returns the warnings for the rules that a member's transaction adds or accepts."""
     added: dict[tuple[str, int], RuleRecord] = {}
@@ -38,22 +38,26 @@ async def of_rules(
                 accepted.append(added.pop((name, number)))
             else:
                 request = ListRulesRequest(name=name, version=number)
-                page = await known.reads.rule_page(request, None)
+                page = await cache.reads.rule_page(request, None)
                 accepted += [version for version in page.versions if version.version == number]
-    warnings = [text for rule in added.values() for text in await _pitfalls(known, rule, None)]
-    outlook = Outlook(known, now_us, operations)
+    warnings = [text for rule in added.values() for text in await _pitfalls(cache, rule, None)]
+    outlook = Outlook(cache, now_us, operations)
     for rule in accepted:
-        warnings += await of_acceptance(known, member, rule, outlook, accepted)
+        warnings += await of_acceptance(cache, member, rule, outlook, accepted)
     return warnings
 
 
 async def of_acceptance(
-    known: Known, member: str, rule: RuleRecord, outlook: Outlook, along: Sequence[RuleRecord] = ()
+    cache: RuleCache,
+    member: str,
+    rule: RuleRecord,
+    outlook: Outlook,
+    along: Sequence[RuleRecord] = (),
 ) -> list[str]:
     """Returns the warnings for a member that accepts a version, `along` with some others."""
-    own = [each for each in known.rules if member in each.accepted_by]
+    own = [each for each in cache.rules if member in each.accepted_by]
     others = [*(each for each in own if each.name != rule.name), *along]
-    warnings = await _pitfalls(known, rule, others)
+    warnings = await _pitfalls(cache, rule, others)
     for old in own:
         if old.name == rule.name and _scope(old) != _scope(rule):
             copies = [each.definition for each in others if _scope(each) == _scope(old)]
@@ -62,7 +66,7 @@ async def of_acceptance(
                     f"Accepting {rule.id} ends {old.id} for {_scope(old)}, because a member has one"
                     " version of a rule. To keep both, give the new one another name."
                 )
-    twins = await sampled_twins(known.reads, rule.definition, member, None)
+    twins = await sampled_twins(cache.reads, rule.definition, member, None)
     obstacles = [text for twin in twins for text in await outlook.obstacles(rule, twin)]
     warnings += first_few(obstacles)
     if rule.definition.model and rule.member != member and (obstacles or rule.kind == "require"):
@@ -75,23 +79,23 @@ async def of_acceptance(
     return warnings
 
 
-def of_removal(known: Known, member: str) -> list[str]:
+def of_removal(cache: RuleCache, member: str) -> list[str]:
     """Returns a warning for each rule of a member that binds the twins of others."""
     return [
         f"Removing {member} ends the rule {each.id} for the twins of {', '.join(bound)}."
-        for each in known.rules
+        for each in cache.rules
         if each.member == member and (bound := [it for it in each.accepted_by if it != member])
     ]
 
 
 async def _pitfalls(
-    known: Known, rule: RuleRecord, others: Sequence[RuleRecord] | None
+    cache: RuleCache, rule: RuleRecord, others: Sequence[RuleRecord] | None
 ) -> list[str]:
     """Returns what a check finds. The ledger checks no types, and the author may not have."""
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):  # it binds nothing yet
         try:
             checked = await rule_checking.check(
-                known.reads, known.models, rule.text, None, others=others
+                cache.reads, cache.models, rule.text, None, others=others
             )
             findings = checked.problems or checked.pitfalls
         except InvalidRule as invalid:

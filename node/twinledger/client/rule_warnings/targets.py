@@ -7,31 +7,31 @@ from collections.abc import Sequence
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_warnings.known import Known, harmless, relationships_of
+from twinledger.client.rule_warnings.cache import RuleCache, harmless, relationships_of
 from twinledger.client.rule_warnings.rights import first_few
 from twinledger.ledger.errors import Code, suppress_codes
 
 
-async def of_relationships(known: Known, operations: Sequence[Operation]) -> list[str]:
+async def of_relationships(cache: RuleCache, operations: Sequence[Operation]) -> list[str]:
     """Returns a warning for each rule that a transaction leaves without its one active target."""
-    if not known.following:
+    if not cache.following:
         return []
-    relating = {each.relate.source_id for each in operations if each.relate.name in known.following}
+    relating = {each.relate.source_id for each in operations if each.relate.name in cache.following}
     retiring = {each.retire_twin.twin_id for each in operations} - {""}
     sources: dict[str, Twin] = {}
-    for twin_id in sorted(relating | retiring)[: max(known.target_reads_left, 0)]:
-        known.target_reads_left -= 1
+    for twin_id in sorted(relating | retiring)[: max(cache.target_reads_left, 0)]:
+        cache.target_reads_left -= 1
         if twin_id in retiring:
             with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-                sources |= {each.id: each for each in await known.sources(twin_id)}
-        elif twin := await known.twin(twin_id):
+                sources |= {each.id: each for each in await cache.sources(twin_id)}
+        elif twin := await cache.twin(twin_id):
             sources[twin_id] = twin
     return first_few(
         [
             f"The rule {rule.id} will fail whenever it fires on {harmless(twin.id)}: {fault}."
             for twin in sources.values()
             if twin.id not in retiring
-            for rule in known.binding(twin)
+            for rule in cache.binding(twin)
             for name in relationships_of(rule)
             if (fault := _fault(twin, name, operations, retiring))
         ]

@@ -8,7 +8,7 @@ from twinledger.client import rule_checking
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_warnings.known import Known, harmless
+from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.rule_text.coverage import same_effect
@@ -34,7 +34,7 @@ class Standing(NamedTuple):
         return Standing(self.id, owner, model)
 
 
-def changed_twin(operation: Operation) -> str:
+def affected_twin(operation: Operation) -> str:
     """Returns the twin whose rules an operation may end, start or deprive of a right; else ""."""
     if operation.put_access_rule.rule.effect == access_pb2.EFFECT_REVOKE:
         return operation.put_access_rule.twin_id
@@ -47,27 +47,27 @@ def changed_twin(operation: Operation) -> str:
 
 
 async def of_twin(
-    known: Known, twin_id: str, operations: Sequence[Operation], now_us: int
+    cache: RuleCache, twin_id: str, operations: Sequence[Operation], now_us: int
 ) -> list[str]:
     """Returns the warnings for all that a transaction does to one twin."""
-    twin = await known.twin(twin_id) if known.rules else None
+    twin = await cache.twin(twin_id) if cache.rules else None
     if twin is None:
         return []
     standing = Standing(twin.id, twin.owner, twin.model)
     later = standing.after(operations)
     after = replace(twin, owner=later.owner, model=later.model)
-    old, new = known.binding(twin), known.binding(after)
+    old, new = cache.binding(twin), cache.binding(after)
     definitions = ({each.id: each.definition for each in rules} for rules in (old, new))
     warnings = [*ended_and_started(standing, later, *definitions)]
     if after.model != twin.model:
         for rule in new:
-            warnings += await _misfits(known, rule, after) if rule.definition.twin_id else []
-    present, future = Outlook(known, now_us), Outlook(known, now_us, operations)
+            warnings += await _misfits(cache, rule, after) if rule.definition.twin_id else []
+    present, future = Outlook(cache, now_us), Outlook(cache, now_us, operations)
     obstacles = []
-    for before, then in [(twin, after), *((each, each) for each in await known.sources(twin_id))]:
-        for rule in known.binding(then):
+    for before, then in [(twin, after), *((each, each) for each in await cache.sources(twin_id))]:
+        for rule in cache.binding(then):
             if found := await future.obstacles(rule, then):
-                was_bound = rule in known.binding(before)
+                was_bound = rule in cache.binding(before)
                 earlier = await present.obstacles(rule, before) if was_bound else []
                 obstacles += [each for each in found if each not in earlier]
     return warnings + first_few(obstacles)
@@ -97,11 +97,11 @@ def ended_and_started(
             yield f"{start} for {twin.id}: {owner} has accepted it."
 
 
-async def _misfits(known: Known, rule: RuleRecord, after: Twin) -> list[str]:
+async def _misfits(cache: RuleCache, rule: RuleRecord, after: Twin) -> list[str]:
     """Returns a warning if a rule for one twin does not fit the model that the twin gets."""
     with suppress_codes(Code.MODEL_NOT_FOUND, Code.BAD_MODEL):  # the migration is rejected then
         checked = await rule_checking.check(
-            known.reads, known.models, rule.text, None, twin_model=after.model
+            cache.reads, cache.models, rule.text, None, twin_model=after.model
         )
         stays = f"The rule {rule.id} stays with {after.id}, but does not fit its new model"
         return [f"{stays}: {each.message}" for each in checked.problems[:1]]

@@ -5,6 +5,6 @@ rejects a field of an object that is stored whole, and the name of an enum's val
 reads only for such writes, so a stream of fresh values pays no round trip, and a writer needs no
 right to read. It stands above ``sending``, which calls it through a protocol.
 
-Read in this order: ``writer`` (the steps of one write), ``doubts``, ``times``, ``precautions`` and
+Read in this order: ``writer`` (the steps of one write), ``doubts``, ``times``, ``time_checks`` and
 ``labels`` (warnings before it), ``objects`` and ``enums`` (amendments after a rejection).
 """

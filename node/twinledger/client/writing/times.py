@@ -10,7 +10,7 @@ from twinledger.client.wire import SECONDS_OR_MILLISECONDS
 from twinledger.ledger.canonical import Timestamp
 from twinledger.twins.exposure import path_of
 
-Part: TypeAlias = tuple[str, str]
+TwinKey: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""
 
 SERIES: Final = "telemetry/"
@@ -21,9 +21,9 @@ WRONG_UNIT: Final = "Were seconds or milliseconds taken for microseconds?"
 _DATED: Final = frozenset({"update_twin", "create_twin", "put_content"})
 
 
-def stated_times(operations: Iterable[Operation]) -> dict[Part, list[int]]:
+def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
     """Returns the times of each part in their order. Increments are left out: they commute."""
-    times: dict[Part, list[int]] = {}
+    times: dict[TwinKey, list[int]] = {}
     for operation in operations:
         kind = operation.WhichOneof("kind") or ""
         if kind == "record":
@@ -48,7 +48,7 @@ def replaced_times(path: str, stored: Iterable[tuple[str, int]]) -> list[int]:
     ]
 
 
-def time_warning(part: Part, times_us: Sequence[int], earlier_us: Iterable[int]) -> str | None:
+def time_warning(part: TwinKey, times_us: Sequence[int], earlier_us: Iterable[int]) -> str | None:
     """Returns the warning for a part's new times, given those of its samples or its value."""
     if part[1].startswith(SERIES):
         return _repeated(part, times_us, earlier_us) or _in_1970(part, times_us)
@@ -57,13 +57,13 @@ def time_warning(part: Part, times_us: Sequence[int], earlier_us: Iterable[int])
     )
 
 
-def subject(part: Part) -> str:
+def subject(part: TwinKey) -> str:
     """Returns a part's name for the beginning of a sentence."""
     twin_id, path = part
     return f"{twin_id}'s {path.removeprefix(SERIES if path.startswith(SERIES) else 'reported/')}"
 
 
-def _late(part: Part, times_us: Sequence[int]) -> str | None:
+def _late(part: TwinKey, times_us: Sequence[int]) -> str | None:
     for previous_us, time_us in pairwise(times_us):
         if time_us < previous_us:
             return (
@@ -74,7 +74,7 @@ def _late(part: Part, times_us: Sequence[int]) -> str | None:
     return None
 
 
-def _repeated(part: Part, times_us: Sequence[int], recorded_us: Iterable[int]) -> str | None:
+def _repeated(part: TwinKey, times_us: Sequence[int], recorded_us: Iterable[int]) -> str | None:
     distinct = set(times_us)
     if repeated := distinct.intersection(recorded_us):
         verb = "already has a sample"
@@ -87,7 +87,7 @@ def _repeated(part: Part, times_us: Sequence[int], recorded_us: Iterable[int]) -
     return f"{subject(part)} {verb} for {_text(min(repeated))}{more}. {BOTH_COUNT}"
 
 
-def _in_1970(part: Part, times_us: Sequence[int]) -> str | None:
+def _in_1970(part: TwinKey, times_us: Sequence[int]) -> str | None:
     """Most such times are refused as numbers. As a datetime one may be meant."""
     if min(times_us) not in EARLY_1970_US:
         return None

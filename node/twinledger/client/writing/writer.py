@@ -15,7 +15,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
-from twinledger.client.reading.hints import best_effort
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus
 from twinledger.client.records.twins import Twin
@@ -28,7 +28,7 @@ from twinledger.client.writing.doubts import doubts
 from twinledger.client.writing.enums import enum_values, may_have_names, with_enum_values
 from twinledger.client.writing.labels import Labels
 from twinledger.client.writing.objects import changed_twin, expected_versions, reshaped
-from twinledger.client.writing.precautions import Precautions
+from twinledger.client.writing.time_checks import TimeChecks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
@@ -58,15 +58,15 @@ class Writer:
     """Makes the writes of one connection.
 
     Attributes:
-        precautions: Finds the late and repeated values.
-        warns: False for a caller that asks `precautions` by itself, or sends for others.
+        time_checks: Finds the late and repeated values.
+        warns: False for a caller that asks `time_checks` by itself, or sends for others.
     """
 
     def __init__(self, session: Session, reads: Reads, models: Models) -> None:
         self._session = session
         self._reads = reads
         self._models = models
-        self.precautions: Precautions = Precautions(session)
+        self.time_checks: TimeChecks = TimeChecks(session)
         self.warns: bool = True
         self._labels = Labels(session)
         self._resolved: dict[str, _Model] = {}
@@ -83,7 +83,7 @@ class Writer:
         warn(doubts(operations, self._session.time.now_us))
         warn(await self._labels.warnings(operations, seconds))
         try:
-            warn((await self.precautions.warnings(operations, seconds, dry_run=dry_run)).values())
+            warn((await self.time_checks.warnings(operations, seconds, dry_run=dry_run)).values())
         except BaseException:  # the program makes warnings errors, or has cancelled the call
             self.forget(operations)
             raise
@@ -112,7 +112,7 @@ class Writer:
 
     def forget(self, operations: Iterable[Operation]) -> None:
         """Notes that operations were not written after all."""
-        self.precautions.forget(operations)
+        self.time_checks.forget(operations)
 
     async def send(
         self,

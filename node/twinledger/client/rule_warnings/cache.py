@@ -40,7 +40,7 @@ class Writing:
     sent_us: dict[str, int] = field(default_factory=dict)
 
 
-class Known:
+class RuleCache:
     """The rules of a ledger, and the ancestors of the models that a client has used.
 
     Attributes:

@@ -15,14 +15,14 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.hints import best_effort
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.records.twins import Twin
 from twinledger.client.writing.times import (
     BOTH_COUNT,
     SERIES,
-    Part,
+    TwinKey,
     replaced_times,
     stated_times,
     subject,
@@ -62,27 +62,27 @@ class _Known:
     read_at: float = -math.inf
 
 
-class Precautions:
+class TimeChecks:
     """Checks the times in one connection's writes, with a bounded memory of the earlier ones."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
         self._reads = PlainReads(session)
-        self._known: dict[Part, _Known] = {}
+        self._known: dict[TwinKey, _Known] = {}
         self._read_count = 0
         self._compared_count, self._compared_since = 0, -math.inf
 
     async def warnings(
         self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
-    ) -> dict[Part, str]:
+    ) -> dict[TwinKey, str]:
         """Returns the warnings for a write, and remembers it unless it is a dry run."""
         if not (times := stated_times(operations)):
             return {}
         if len(self._known) > _PARTS_MAX:
             self._known.clear()
         created = {each.create_twin.twin_id for each in operations}
-        texts: dict[Part, str | None] = {}
-        unsure: dict[str, dict[Part, list[int]]] = {}
+        texts: dict[TwinKey, str | None] = {}
+        unsure: dict[str, dict[TwinKey, list[int]]] = {}
         for part, times_us in times.items():
             known = self._known.setdefault(part, _Known())
             texts[part] = time_warning(part, times_us, known.recent_us)
@@ -117,8 +117,8 @@ class Precautions:
 
     async def _compare_all(
         self,
-        unsure: Mapping[str, Mapping[Part, list[int]]],
-        texts: dict[Part, str | None],
+        unsure: Mapping[str, Mapping[TwinKey, list[int]]],
+        texts: dict[TwinKey, str | None],
         seconds: float | None,
     ) -> None:
         """Adds to `texts` what the ledger shows, as far as it answers in time."""
@@ -137,7 +137,7 @@ class Precautions:
         await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
 
     async def _compare(
-        self, twin: Twin, part: Part, times_us: list[int], texts: dict[Part, str | None]
+        self, twin: Twin, part: TwinKey, times_us: list[int], texts: dict[TwinKey, str | None]
     ) -> None:
         by_memory = texts[part]
         if not part[1].startswith(SERIES):
