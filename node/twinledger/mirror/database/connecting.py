@@ -31,6 +31,7 @@ _WAIT_S: Final = 5
 _STEPS_BETWEEN_CLOCKS: Final = 20_000
 _SESSION_PROBES: Final = 8
 _STREAMED_ROWS: Final = 200
+_RUNS_BEFORE_PREPARING: Final = 2
 _EXACT_DOUBLES: Final = "extra_float_digits = 3"
 """A database or a role may be set to 0, which rounds every double to 15 digits."""
 _POSTGRESQL_DEFAULTS: Final = {
@@ -251,6 +252,25 @@ def _server_process(driver: Any) -> int:
     (process,) = driver.execute("SELECT pg_backend_pid()", prepare=False).fetchone()
     driver.commit()
     return int(process)
+
+
+@contextmanager
+def planning_once(connection: Connection) -> Iterator[None]:
+    """Has PostgreSQL keep one plan for each statement that a reader's block repeats.
+
+    It is for statements whose best plan does not depend on their parameters. SQLite always does so.
+    """
+    if is_sqlite(connection):
+        yield
+        return
+    driver = driver_of(connection)
+    connection.exec_driver_sql("SET LOCAL plan_cache_mode = force_generic_plan")
+    driver.prepare_threshold = _RUNS_BEFORE_PREPARING
+    try:
+        yield
+    finally:
+        driver.prepare_threshold = None
+    connection.exec_driver_sql("SET LOCAL plan_cache_mode TO DEFAULT")
 
 
 def streamed(connection: Connection, query: Executable) -> Generator[list[Any], None, None]:

@@ -17,6 +17,7 @@ from twinledger.ledger.canonical import INT_MAX, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.connecting import planning_once
 from twinledger.mirror.reading import arrivals, units
 from twinledger.mirror.reading.answers import (
     Chart,
@@ -198,7 +199,8 @@ def _filled(
         detail = f"the model of {twin_id} gives {numbers.key} no unit to convert to {wanted}"
         raise LedgerError(Code.UNIT_MISMATCH, detail)
     numbers, change = units.numbers_in(wanted or own, numbers, twin_id, used)
-    buckets = [*islice(buckets_of(numbers, twin_id, period, steps.around), BUCKETS_MAX + 1)]
+    with planning_once(numbers.view.connection):  # planning a bucket takes longer than reading it
+        buckets = [*islice(buckets_of(numbers, twin_id, period, steps.around), BUCKETS_MAX + 1)]
     if len(buckets) > BUCKETS_MAX:
         detail = f"more than {BUCKETS_MAX:,} buckets; make them longer or the period shorter"
         raise LedgerError(Code.BAD_REQUEST, detail)

@@ -208,3 +208,17 @@ def test_the_latest_values_are_those_of_the_path_and_the_twins_in_question(view:
     assert ranking.latest_us(view, "level", parse_search("id=vat"), T0 + 1, None) is None
     assert plots.time_of_recent(view, "pack", "soh", 3) == START_US - 2 * DAY_US
     assert plots.time_of_recent(view, "pack", "kwh", 4) is None
+
+
+@pytest.mark.parametrize("view", DATABASES[1:], indirect=True)
+def test_postgresql_plans_a_charts_buckets_once_and_later_questions_anew(view: View):
+    ask = view.connection.exec_driver_sql
+    reused = "SELECT coalesce(sum(generic_plans), 0), count(*) FROM pg_prepared_statements"
+    earlier, _ = ask(reused).one()
+    assert len(samples.chart(view, "pack", "soh", steps=DAYS).buckets) >= 31
+    plans, statements = ask(reused).one()
+    assert plans - earlier >= 25
+    for _ in range(5):
+        twins.page(view, parse_search("soh>1"), limit=2)
+    assert ask(reused).one() == (plans, statements)
+    assert ask("SHOW plan_cache_mode").scalar() == "auto"
