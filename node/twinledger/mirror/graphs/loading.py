@@ -11,10 +11,11 @@ import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Flag, auto
+from functools import partial
 from itertools import chain
 from typing import Any, Final, Self, TypeAlias
 
-from sqlalchemy import Select, bindparam, false, func, literal, select
+from sqlalchemy import Select, and_, bindparam, false, func, literal, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
@@ -136,29 +137,23 @@ class Search:
         current = self._current().where(_TABLE.c.name == name)
         return bool(self.view.row(current.limit(1))) or any(e[_NAME] == name for e in former)
 
-    def models(self, twin_ids: Sequence[str]) -> dict[str, str]:
-        """Returns the models of twins."""
+    def fields(self, twin_ids: Sequence[str]) -> tuple[dict[str, str], set[str]]:
+        """Returns the models of twins, and those that were retired at the question's moment."""
         twin = schema.twins.c
-        earlier = func.coalesce(self._moment.field(twin.twin_id, "model"), twin.model)
-        model = earlier if self._moment.from_history else twin.model
-        query = select(twin.twin_id, model).where(_among(twin.twin_id))
-        return {
-            twin_id: model
-            for batch in _batches(twin_ids)
-            for twin_id, model in self.view.connection.execute(query, {"ids": batch}).all()
-        }
+        model: Sql = twin.model
+        retired: Sql = twin.retired
+        if self._moment.from_history:
+            model = func.coalesce(self._moment.field(twin.twin_id, "model"), model)
+            # Retiring is for ever, so no other twin can have been.
+            retired = and_(retired, self._is_retired(twin.twin_id))
+        query = select(twin.twin_id, model, retired).where(_among(twin.twin_id))
+        execute = partial(self.view.connection.execute, query)
+        rows = [row for batch in _batches(twin_ids) for row in execute({"ids": batch}).all()]
+        return {row[0]: row[1] for row in rows}, {row[0] for row in rows if row[2]}
 
     def retired(self, twin_ids: Sequence[str]) -> set[str]:
         """Returns those of some twins that were retired at the moment of the question."""
-        twin = schema.twins.c
-        query = select(twin.twin_id).where(_among(twin.twin_id), twin.retired)
-        if self._moment.from_history:  # retiring is for ever, so no other twin can have been
-            query = query.where(self._is_retired(twin.twin_id))
-        return {
-            twin_id
-            for batch in _batches(twin_ids)
-            for twin_id in self.view.connection.scalars(query, {"ids": batch}).all()
-        }
+        return self.fields(twin_ids)[1]
 
     def _is_retired(self, twin_id: Sql) -> Sql:
         return func.coalesce(self._moment.field(twin_id, "retired"), false())

@@ -130,7 +130,7 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     ids = ids[:DOTS_MAX]
     scope = Scope(twins=_NEIGHBOURS_MAX, skip_retired=not where.retired)
     search = Search(view, scope).load_around(ids)
-    models = search.models(list(search.depths))
+    models, _ = search.fields(list(search.depths))
     chosen = set(ids)
     links = sorted({(s, t) for s, _, t in search.edges if s != t and {s, t} <= chosen})
     lines = _lines(search, chosen, models) if dots else {}

@@ -265,7 +265,7 @@ def _answer(
     """Returns the twins and relationships of a search, or `only` those among some twins."""
     kept = search.depths if only is None else only
     ids = sorted(kept)
-    models, retired = search.models(ids), search.retired(ids)
+    models, retired = search.fields(ids)
     ids.sort(key=search.depths.__getitem__)
     links = [TracedRelationship(*e) for e in search.edges if e[0] in kept and e[2] in kept]
     return Graph(
