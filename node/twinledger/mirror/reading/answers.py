@@ -292,7 +292,8 @@ class Bucket:
         first: The earliest number; None if the mirror lacks the blocks of these samples.
         last: The latest, likewise.
         increase: How much a counter rose since the reading at or before the bucket's beginning;
-            None unless asked for.
+            None unless asked for. A bucket that has only the reading at its end has the count 0,
+            and that reading as `min`, `max` and `mean`.
     """
 
     from_us: int

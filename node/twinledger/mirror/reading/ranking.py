@@ -6,6 +6,7 @@ Figures that need a conversion, and increases, are ordered here.
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from enum import StrEnum
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -194,6 +195,9 @@ class _Figures(NamedTuple):
         is_counter = by is Statistic.INCREASE
         most = COUNTERS_MAX if is_counter else CONVERTED_MAX
         entries, total, _ = self.first(Statistic.COUNT, most, ascending=True)
+        if is_counter and not self.boolean and total <= most:
+            closing = self._only_closing({each.twin_id for each in entries}, most + 1)
+            entries, total = [*entries, *closing], total + len(closing)
         if total > most:
             if is_counter or not is_comparable:
                 kind = "by increase" if is_counter else "across units"
@@ -212,6 +216,17 @@ class _Figures(NamedTuple):
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
         doubts = {entry.twin_id: each for entry, each in results}
         return _Order(converted[:limit], total, (*warnings, *samples.counter_warnings(doubts)))
+
+    def _only_closing(self, others: set[str], limit: int) -> list[_Entry]:
+        """Returns further counters whose increase ends with a reading at the period's end."""
+        end = self._replace(period=_end_of(self.period))
+        earlier = Period.of(None, self.period.to_us)
+        return [
+            each._replace(figures=replace(each.figures, count=0))
+            for each in end.first(Statistic.COUNT, limit, ascending=True).entries
+            if each.twin_id not in others
+            and buckets.has_numbers(Numbers(self.view, each.key), each.twin_id, earlier)
+        ]
 
     def twin_with_others(self) -> str | None:
         """Returns a twin that has values in the period which do not count, or None."""
@@ -263,7 +278,10 @@ class _Figures(NamedTuple):
         if numbers.conversions:
             figures = next(buckets.buckets_of(numbers, twin_id, period, lambda _: period), figures)
         if reach:
-            (figures,), doubts = buckets.with_increases(numbers, twin_id, reach, [figures], period)
+            inside = [figures] if figures.count else []
+            (figures,), doubts = buckets.with_increases(
+                numbers, twin_id, reach, inside, period, lambda _: period
+            )
         figures = buckets.in_unit(figures, change)
         return _Entry(twin_id, key, figures, own and unit, unconverted), doubts
 
@@ -292,9 +310,16 @@ def _common_unit(
     return unit, tuple(warnings)
 
 
+def _end_of(period: Period) -> Period:
+    """Returns the instant at which a reading closes a counter's period."""
+    return Period.of(period.to_us, period.to_us + 1)
+
+
 def _ranked(view: View, period: Period, entry: _Entry) -> RankedTwin:
     twin_id, key, figures, unit, unconverted = entry
     rights.confirm(view, twin_id, [key])
+    if not figures.count:
+        period = _end_of(period)
     fields = (Moment.of(view).field(literal(twin_id), n) for n in ("model", "owner", "retired"))
     ((model, owner, retired),) = view.rows(select(*fields))
     return RankedTwin(

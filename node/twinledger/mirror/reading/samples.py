@@ -206,7 +206,7 @@ def _filled(
         raise LedgerError(Code.BAD_REQUEST, detail)
     warnings = units.change_warning(twin_id, used, f"all values were converted to {wanted or own}")
     if increase:
-        buckets, doubts = with_increases(numbers, twin_id, reach, buckets, period)
+        buckets, doubts = with_increases(numbers, twin_id, reach, buckets, period, steps.around)
         warnings += tuple(counter_warnings({twin_id: doubts}))
     converted = tuple(in_unit(each, change) for each in buckets)
     return replace(

@@ -72,13 +72,18 @@ def reference(series: str, every: str, zone: ZoneInfo, from_us: int, to_us: int)
         if from_us <= time_us < to_us:
             name_at[time_us] = name(time_us)
             numbers[name(time_us)].append(float(value))
-    is_counter = series == "meter"
-    for (before_us, old), (time_us, new) in pairwise(latest.items()):
-        if from_us <= time_us - is_counter < to_us:
-            closes = is_counter and (time_us == to_us or name(time_us - 1) != name(time_us))
-            bucket = name_at.get(before_us if closes else time_us, name(time_us))
+    lag_us, closing = series == "meter", {}
+    for (_, old), (time_us, new) in pairwise(latest.items()):
+        if from_us <= time_us - lag_us < to_us:
+            bucket = name(time_us - lag_us)
+            name_at[time_us - lag_us], closing[bucket] = bucket, new
             increases[bucket] += new - old if new >= old else new
-    return [(len(n), min(n), max(n), sum(n), n[0], n[-1], increases[k]) for k, n in numbers.items()]
+    return [
+        (len(n), min(n), max(n), sum(n), n[0], n[-1], increases[k])
+        if (n := numbers[k])
+        else (0, closing[k], closing[k], 0, None, None, increases[k])
+        for k in dict.fromkeys(name_at[each] for each in sorted(name_at))
+    ]
 
 
 @pytest.mark.parametrize("zone", [*map(ZoneInfo, ZONES)], ids=str)
@@ -103,7 +108,7 @@ def test_totals_and_a_ranking_agree_with_the_local_days(view: View, zone: ZoneIn
     days = reference("meter", "1d", zone, start, end)
     result = totals.of_series(view, "p", "meter", start, end, steps=steps)
     figures = [(b.count, b.min, b.max, b.sum) for b in result.buckets if b.count]
-    assert figures == [day[:4] for day in days]
+    assert figures == [day[:4] for day in days if day[0]]
     by = ranking.Statistic.INCREASE
     (twin,) = ranking.rank(view, "meter", from_us=start, to_us=end, by=by).twins
     assert twin.sum == result.totals.sum == sum(day[3] for day in days)

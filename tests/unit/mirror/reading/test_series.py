@@ -24,6 +24,7 @@ from twinledger.v1.operation_pb2 import MigrateTwin
 
 T0 = START_US - 30 * DAY_US
 DAYS = Steps(DAY_US)
+OIL = {0: 0, 1: 10, 3: 60, 4: 70}
 METRES, CENTIMETRES, LITRES = "dtmi:utility:Tank;1", "dtmi:utility:Tank;2", "dtmi:utility:Vat;1"
 TANKS = parse([("model", "Tank"), ("subtypes", "true")])
 
@@ -56,6 +57,7 @@ def view(request: pytest.FixtureRequest) -> Iterator[View]:
             op.record("pack", {"on": hourly(True, False, True, True), "heat": hourly(1.0)}),
             op.record("pack", {"kwh": hourly(100.1, 100.3, 0.5), "mode": hourly("idle")}),
             op.record("pack", {"gas": [(T0 + n * DAY_US, m3) for n, m3 in enumerate((0, 9, 16))]}),
+            op.record("pack", {"oil": [(T0 + n * DAY_US, x) for n, x in OIL.items()]}),
             op.record("hall", {"gas": [(T0 - 9 * DAY_US, 0), (T0 + HOUR_US, 50)]}),
             op.record("pack", {"open": hourly(0, 1), "flow": hourly(3.0, "99.5", None)}),
             op.record("hall", {"open": hourly(True)}),
@@ -130,12 +132,32 @@ def test_a_counter_that_falls_began_again_at_zero(view: View):
 
 
 def test_a_reading_at_midnight_closes_the_day_before(view: View):
-    for period, increases in (({}, [9, 7, 0]), ({"from_us": T0 + DAY_US}, [7, 0])):
-        chart = samples.chart(view, "pack", "gas", steps=DAYS, increase=True, **period)
+    for from_us, increases in ((None, [9, 7, 0]), (T0 + DAY_US, [7, 0])):
+        chart = samples.chart(view, "pack", "gas", steps=DAYS, increase=True, from_us=from_us)
         assert ([each.increase for each in chart.buckets], chart.warnings) == (increases, ())
     day = ranking.rank(view, "gas", from_us=T0, to_us=T0 + DAY_US, by=ranking.Statistic.INCREASE)
     assert [(each.id, each.increase) for each in day.twins] == [("hall", 50), ("pack", 9)]
     assert day.warnings[0].startswith("The readings of hall are far apart")
+
+
+@pytest.mark.parametrize(
+    ("first", "end", "days"),
+    [
+        (-1, 0, []),
+        (0, 2, [(1, 10), (1, 0)]),
+        (2, 3, [(0, 50)]),
+        (3, 4, [(1, 10)]),
+        (0, 4, [(1, 10), (1, 0), (0, 50), (1, 10)]),
+    ],
+)
+def test_increases_add_up_over_a_missed_reading_at_midnight(view: View, first, end, days):
+    period: dict[str, Any] = {"from_us": T0 + first * DAY_US, "to_us": T0 + end * DAY_US}
+    chart = samples.chart(view, "pack", "oil", steps=DAYS, increase=True, **period)
+    assert [(each.count, each.increase) for each in chart.buckets] == days
+    assert any("far apart" in each for each in chart.warnings) == ((0, 50) in days)
+    ranked = ranking.rank(view, "oil", by=ranking.Statistic.INCREASE, **period).twins
+    assert [each.increase for each in ranked] == [sum(x for _, x in days)] * bool(days)
+    assert all(each.reporters.authors for each in ranked)
 
 
 def test_an_increase_over_a_long_silence_says_so(view: View):

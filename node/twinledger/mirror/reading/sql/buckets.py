@@ -10,7 +10,7 @@ from dataclasses import replace
 from decimal import Decimal
 from functools import cache, partial
 from itertools import chain, pairwise
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
 
@@ -29,6 +29,8 @@ _ROUNDING: Final = 1e-12
 _OUTSIDE_SHARE_MAX: Final = 0.25
 """Of the time over which an increase is counted, so much may lie outside its bucket unremarked."""
 
+_Reading: TypeAlias = tuple[int, float]
+
 
 class Doubts(NamedTuple):
     """Why a counter's increases may mislead.
@@ -40,6 +42,16 @@ class Doubts(NamedTuple):
 
     resets: int = 0
     overreaches: bool = False
+
+
+class _Rise(NamedTuple):
+    """What a counter did in a bucket, from the reading `base` to the reading `last`."""
+
+    ends: Period
+    base: _Reading
+    last: _Reading
+    increase: float
+    resets: int
 
 
 def buckets_of(
@@ -115,6 +127,14 @@ def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
     return Period(period.from_us if previous_us is None else previous_us, counted.to_us)
 
 
+def has_numbers(numbers: Numbers, twin_id: str, period: Period) -> bool:
+    """Returns whether the mirror has any of a twin's numbers in a period."""
+    rows, _ = numbers.logged()
+    time_us = rows.table.c.time_us
+    query = rows.of(twin_id, time_us).where(period.includes(time_us))
+    return numbers.view.scalar(query.order_by(time_us.desc()).limit(1)) is not None
+
+
 def _lag_us(numbers: Numbers) -> int:
     """A counter shows what rose before its time, but a boolean turns true at its time."""
     return 0 if numbers.boolean else 1
@@ -131,20 +151,27 @@ def check_counter_samples(count: int) -> None:
 
 
 def with_increases(
-    numbers: Numbers, twin_id: str, reach: Period, buckets: Sequence[Bucket], period: Period
+    numbers: Numbers,
+    twin_id: str,
+    reach: Period,
+    buckets: Sequence[Bucket],
+    period: Period,
+    around: Callable[[int], tuple[int, int]],
 ) -> tuple[list[Bucket], Doubts]:
     """Returns buckets with the increase of a counter.
 
-    Each step counts in the bucket in which it ends, but a reading on a border closes the bucket of
-    the reading before it. A counter that falls has begun again at 0. Of several numbers for one
-    time the last counts, or a correction would pass for a reset.
+    Each step counts in the bucket in which it ends, and a reading on a border closes the bucket
+    before it. If that has no numbers, it is added with the count 0. A counter that falls has begun
+    again at 0. Of several numbers for one time the last counts, or a correction would pass for a
+    reset.
 
     Args:
         numbers: The counter.
         twin_id: The twin.
         reach: The period, as `reach_of` returns it.
-        buckets: Those of the period.
+        buckets: Those of the period that have numbers.
         period: The period itself.
+        around: Returns the ends of a time's bucket.
     """
     count = sum(each.count for each in buckets)
     check_counter_samples(count)
@@ -154,38 +181,41 @@ def with_increases(
     options = {"yield_per": _BATCH} if count > _BATCH else {}
     with numbers.view.connection.execute(query, execution_options=options) as result:
         readings = _last_of_each_time(chain.from_iterable(result.partitions(_BATCH)))
-        return _increases(numbers, readings, buckets, period)
+        if (first := next(readings, None)) is None:
+            return [*buckets], Doubts()
+        rises = [*_rises(numbers, first, readings, around)]
+    # Earlier buckets have only totals: the mirror lacks their samples.
+    by_start = {b.from_us: replace(b, increase=0.0) if b.to_us > first[0] else b for b in buckets}
+    overreaches = False
+    for (from_us, to_us), (base_us, _), (last_us, last), increase, _ in rises:
+        bucket = by_start.get(from_us) or Bucket(from_us, to_us, 0, last, last, 0.0, last)
+        by_start[from_us] = replace(bucket, increase=increase)
+        inside_us = last_us - max(base_us, from_us, period.from_us)
+        overreaches |= bool(increase) and inside_us < (1 - _OUTSIDE_SHARE_MAX) * (last_us - base_us)
+    doubts = Doubts(sum(each.resets for each in rises), overreaches)
+    return [by_start[each] for each in sorted(by_start)], Doubts() if numbers.boolean else doubts
 
 
-def _last_of_each_time(rows: Iterable[Any]) -> Iterator[tuple[int, float]]:
+def _last_of_each_time(rows: Iterable[Any]) -> Iterator[_Reading]:
     return (row for row, after in pairwise(chain(rows, [(None,)])) if row[0] != after[0])
 
 
-def _increases(
+def _rises(
     numbers: Numbers,
-    readings: Iterator[tuple[int, float]],
-    buckets: Sequence[Bucket],
-    period: Period,
-) -> tuple[list[Bucket], Doubts]:
-    first = next(readings, None)
-    if first is None or not buckets:
-        return [*buckets], Doubts()
-    tolerance = _ROUNDING if numbers.conversions else 0.0
-    (previous_us, previous), reading = first, next(readings, None)
-    resets, overreaches, result = 0, False, []
-    borders = (*(each.from_us for each in buckets[1:]), period.to_us)
-    for bucket, border_us in zip(buckets, borders, strict=True):
-        base_us, base, lost, end_us = previous_us, previous, 0.0, border_us + _lag_us(numbers)
-        while reading is not None and reading[0] < end_us:
-            number = reading[1]
-            if number < previous and previous - number > tolerance * abs(previous):
-                lost, resets = lost + previous - min(number, 0.0), resets + 1
-            (previous_us, previous), reading = reading, next(readings, None)
+    previous: _Reading,
+    readings: Iterator[_Reading],
+    around: Callable[[int], tuple[int, int]],
+) -> Iterator[_Rise]:
+    """Yields the rise in each bucket in which a step ends."""
+    tolerance, lag_us = _ROUNDING if numbers.conversions else 0.0, _lag_us(numbers)
+    reading = next(readings, None)
+    while reading is not None:
+        ends, base, lost, resets = Period.of(*around(reading[0] - lag_us)), previous, 0.0, 0
+        while reading is not None and reading[0] - lag_us < ends.to_us:
+            old, new = previous[1], reading[1]
+            if new < old and old - new > tolerance * abs(old):
+                lost, resets = lost + old - min(new, 0.0), resets + 1
+            previous, reading = reading, next(readings, None)
         # In decimals, so that 100.1 to 100.3 is 0.2.
-        increase = float(Decimal(repr(previous)) - Decimal(repr(base)) + Decimal(repr(lost)))
-        has_samples = bucket.from_us <= previous_us < end_us
-        result.append(replace(bucket, increase=increase) if has_samples else bucket)
-        inside_us = min(previous_us, bucket.to_us) - max(base_us, bucket.from_us, period.from_us)
-        if increase and inside_us < (1 - _OUTSIDE_SHARE_MAX) * (previous_us - base_us):
-            overreaches = True
-    return result, Doubts() if numbers.boolean else Doubts(resets, overreaches)
+        increase = Decimal(repr(previous[1])) - Decimal(repr(base[1])) + Decimal(repr(lost))
+        yield _Rise(ends, base, previous, float(increase), resets)
