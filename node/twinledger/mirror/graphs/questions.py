@@ -82,9 +82,12 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
         text = "too much lies upstream to tell if only retired twins supply their other suppliers"
         return set(), (f"Twins may be missing: {text}.",)
     upstream, retired = _network_of(search), search.retired([*search.depths])
-    affected = _reached(upstream, retired)
+    affected, loops = _reached(upstream, retired), nx.condensation(nx.DiGraph(upstream))
+    closed = (loops.nodes[each]["members"] for each, entering in loops.in_degree if not entering)
+    in_closed_loops = set[str]().union(*closed)
     upstream.remove_nodes_from(retired)
-    dry = twin_ids - _reached(upstream, set(upstream) - affected)
+    # A loop that nothing enters, such as a heating circuit, has its source inside.
+    dry = twin_ids - _reached(upstream, set(upstream) - (affected - in_closed_loops))
     text = (
         f"These twins supply nothing, as only retired twins supply them: {warnings.some_of(dry)}."
     )

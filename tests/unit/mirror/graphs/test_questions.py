@@ -77,6 +77,17 @@ def test_a_twin_that_only_retired_ones_supply_is_no_supplier(
         assert "may be missing" in ask(mirrored, questions.impact, "new").warnings[0]
 
 
+def test_a_circuit_still_supplies_after_one_of_its_consumers_has_retired(database_url: str) -> None:
+    pairs = "one>hall two>hall two>a a>two two>b b>two"
+    links = [pair.split(">") for pair in pairs.split()]
+    with Mirrored(database_url) as mirrored:
+        mirrored.run(*map(op.create_twin, sorted({end for link in links for end in link})))
+        mirrored.run(*(op.relate(source, "feeds", target) for source, target in links))
+        mirrored.run(op.retire_twin("a"))
+        impact = ask(mirrored, questions.impact, "one")
+        assert (others(impact), impact.warnings) == ("", ())
+
+
 def test_a_relationship_that_no_twin_has_gets_a_warning(plant: Mirrored) -> None:
     scope = Scope(("contains", "feed"))
     (warning,) = ask(plant, questions.answer, Question.DOWNSTREAM, "well", scope).warnings
