@@ -1,5 +1,7 @@
 """Times and positions that may be meant get a warning."""
 
+from typing import Any
+
 import pytest
 
 from twinledger.client import Timestamp
@@ -23,6 +25,10 @@ SECONDS = Timestamp(1_767_225_600)
             "book/at' holds a time",
         ),
         (ops.update_twin("a", set={"site/Latitude": -151.2}), "is no latitude"),
+        (
+            ops.update_twin("a", set={"at": {"type": "Point", "coordinates": [48, 123], "gps": 5}}),
+            "a position outside the globe",
+        ),
         (ops.create_twin("a", set={"site": {"lat": 1, "lng": 181}}), "is no longitude"),
         (ops.record("a", {"lon": [(NOW_US, 3.0), (NOW_US + 1, 1131.0)]}), "is no longitude"),
     ],
@@ -33,7 +39,13 @@ def test_a_doubtful_time_or_position_gets_one_warning(operation, text):
 
 
 def test_ordinary_values_get_none():
-    values = {"lat": -90, "lon": 180.0, "plate": 999, "at": Timestamp(NOW_US), "x": {"lat": "N"}}
+    values: dict[str, Any] = {
+        "lat": -90,
+        "lon": 180.0,
+        "plate": 999,
+        "at": Timestamp(NOW_US),
+        "x": {"lat": "N"},
+    }
     assert doubts([ops.create_twin("a", set=values, observed_at=NOW_US)], NOW_US) == []
 
 
