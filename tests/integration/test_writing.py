@@ -148,7 +148,12 @@ def test_a_node_that_denies_a_write_cannot_have_it_applied_twice(plant, twin, mo
 
     async def denied(sender, *arguments, **options):
         receipt = (await submit(sender, *arguments, **options)).receipt
-        lie = {"outcome": Outcome.REJECTED, "code": Code.VERSION_MISMATCH, "events": ()}
+        assert receipt is not None
+        lie: dict[str, Any] = {
+            "outcome": Outcome.REJECTED,
+            "code": Code.VERSION_MISMATCH,
+            "events": (),
+        }
         raise rejected(replace(receipt, **lie))
 
     with connect_sync(profile=plant.profile, identity=plant.admin) as ledger:

@@ -62,7 +62,7 @@ class RuleCache:
         self.on_series: Sequence[tuple[RuleRecord, str]] = ()
         self.on_properties: Sequence[tuple[RuleRecord, str]] = ()
         self.following: Mapping[str, Sequence[RuleRecord]] = {}
-        self.target_reads_left = 0
+        self.target_reads_left: int = 0
         self.writing: dict[str, Writing] = {}
         self.creating: dict[tuple[str, str], list[str]] = {}
         self._parents: dict[str, Sequence[str]] = {}

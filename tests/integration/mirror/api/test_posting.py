@@ -13,6 +13,7 @@ from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
 from twinledger.rule_text import parse_rule
+from twinledger.v1.operation_pb2 import MigrateTwin
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 BYTES = "application/octet-stream"
@@ -53,7 +54,7 @@ def test_a_migration_names_the_rule_that_it_ends_only_to_those_who_see_the_twin(
     rig.write(op.register_model(boiler), *adopted(parse_rule(rule)))
     for twin_id, name in (("s-boiler-1", None), ("s-boiler-2", blind)):
         rig.write(op.create_twin(twin_id, model="SKettle"), *restricted(twin_id, blind))
-        migration = op.Operation(migrate_twin={"twin_id": twin_id, "model": boiler.id})
+        migration = op.Operation(migrate_twin=MigrateTwin(twin_id=twin_id, model=boiler.id))
         answer = post(rig, rig.ledger.sign(migration).raw, name).json()
         ending = f"The migration ends the rule utility/s-cap@1 (require) for {twin_id}"
         assert [each.startswith(ending) for each in answer["warnings"]] == ([] if name else [True])
