@@ -13,7 +13,7 @@ from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, Wait, connect
 from twinledger.client import operations as op
-from twinledger.client.reading import proven_records, whole_twins
+from twinledger.client.reading import proven_records, twin_lists
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
@@ -170,7 +170,7 @@ def test_certified_receipts_are_proven(world: World):
 
 def test_a_list_has_whole_twins_and_reads_only_a_few_ahead(world: World, monkeypatch):
     ids = [f"meter-{number:02}" for number in range(10)]
-    monkeypatch.setattr(whole_twins, "READ_AHEAD", 3)
+    monkeypatch.setattr(twin_lists, "READ_AHEAD", 3)
 
     async def work(ledger: Ledger) -> None:
         await ledger.submit(*(op.create_twin(each, set={"flow": n}) for n, each in enumerate(ids)))

@@ -20,7 +20,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import InvalidDocuments, proofs
-from twinledger.client.warning import warn
+from twinledger.client.connection.warning import warn
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.files.user_files import read_json_files

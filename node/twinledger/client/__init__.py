@@ -9,9 +9,10 @@ Read in this order:
 
 * ``ledger``, the connected client, with ``twins``, ``models``, ``rules``, ``identities``,
   ``access`` and ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and
-  answers; ``rule_checking`` and ``rule_rights`` compare a rule with models and policies.
+  answers; ``rule_rights`` compares a rule with policies.
 * ``operations`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
-  builds their values and requests, and ``samples`` their batches. ``typed_times`` reads times.
+  builds their values and requests, and ``samples`` their batches. ``typed_times`` reads times,
+  and ``local_time`` cuts them by a zone's calendar.
 * ``records/``: the results that calls return.
 * ``connection/``: nodes, retries and errors.
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.

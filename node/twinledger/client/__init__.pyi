@@ -12,6 +12,7 @@ from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
+from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
 from twinledger.client.ledger import Ledger as Ledger
 from twinledger.client.migrating import DoesNotFit as DoesNotFit
 from twinledger.client.migrating import Misfit as Misfit
@@ -70,7 +71,6 @@ from twinledger.client.sending.recording import Unrecorded as Unrecorded
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.sending.window import TransactionResult as TransactionResult
-from twinledger.client.warning import LedgerWarning as LedgerWarning
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
 from twinledger.consortium.identities import IdentityRecord as IdentityRecord

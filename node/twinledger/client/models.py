@@ -12,12 +12,12 @@ from typing import Any, Final, TypeAlias
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
-from twinledger.client.warning import warn
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse

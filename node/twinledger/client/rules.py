@@ -10,16 +10,17 @@ from typing import Final, TypeAlias
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
-from twinledger.client import operations, rule_checking
+from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_twins, visible_policy
+from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.sender import Sender
-from twinledger.client.warning import warn
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError

@@ -16,11 +16,10 @@ from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
-from twinledger.client.reading.model_lists import Listing
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation

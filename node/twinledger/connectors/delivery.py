@@ -16,6 +16,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from twinledger.client import Expired, Ledger, Rejected, Samples
+from twinledger.client.connection.warning import redirected
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.samples import check_not_ahead
@@ -23,7 +24,6 @@ from twinledger.client.sending import recording
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
-from twinledger.client.warning import redirected
 from twinledger.client.writing.times import SERIES
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems

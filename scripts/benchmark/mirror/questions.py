@@ -20,12 +20,13 @@ from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database import bulk, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
+from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.series_ids import store_samples
-from twinledger.mirror.database.typed_values import typed_rows
 from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.reading import plots, twins
-from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key

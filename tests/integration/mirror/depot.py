@@ -16,8 +16,8 @@ import pytest
 
 from twinledger.client import Identity, Ledger, ModelHash, connect
 from twinledger.client import operations as op
+from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.sending import guards
-from twinledger.client.warning import LedgerWarning
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.canonical import INT_MAX, Timestamp

@@ -12,8 +12,8 @@ import pytest
 from tests.user import User
 from twinledger.client import Identity, Permission, RuleLacksRight, SyncLedger, connect_sync
 from twinledger.client import operations as ops
+from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.warning import LedgerWarning
 from twinledger.client.writing.time_checks import TimeChecks
 from twinledger.devnet.layout import Layout
 

@@ -24,7 +24,7 @@ from twinledger.client import (
     SyncLedger,
     connect_sync,
 )
-from twinledger.client.warning import LedgerWarning
+from twinledger.client.connection.warning import LedgerWarning
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.services import consortium_service
 

@@ -11,9 +11,10 @@ from click.testing import CliRunner
 
 from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.cli.shell.output import print_json, use_json, warnings_json
-from twinledger.client import LedgerWarning, warning
+from twinledger.client import LedgerWarning
 from twinledger.client.blocking.loop_thread import LoopThread
-from twinledger.client.warning import warn
+from twinledger.client.connection import warning
+from twinledger.client.connection.warning import warn
 
 
 async def _warning_call() -> None:

@@ -27,7 +27,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.warning import warn
+from twinledger.client.connection.warning import warn
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.records import require_offered

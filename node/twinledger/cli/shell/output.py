@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.client.warning import redirected
+from twinledger.client.connection.warning import redirected
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.checking import rendering

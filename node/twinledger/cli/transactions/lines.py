@@ -11,7 +11,7 @@ import click
 
 from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.client import Code, LedgerError, Operation, operations
-from twinledger.client.warning import warn
+from twinledger.client.connection.warning import warn
 from twinledger.files.text import LineSplitter
 from twinledger.ledger import json_form
 

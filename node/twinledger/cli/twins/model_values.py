@@ -10,8 +10,8 @@ from twinledger.cli.shell.arguments import value_of
 from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
+from twinledger.client.connection.warning import warn
 from twinledger.client.typed_times import parse_time
-from twinledger.client.warning import warn
 from twinledger.client.writing.enums import enum_values
 from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.json_form import value_to_json

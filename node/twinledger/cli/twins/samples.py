@@ -46,8 +46,8 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.connection.warning import redirected
 from twinledger.client.samples import check_not_ahead
-from twinledger.client.warning import redirected
 from twinledger.client.writing.enums import enum_values
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import value_to_json

@@ -11,11 +11,11 @@ from itertools import islice
 from typing import Any, Final, Generic, NoReturn, Self, TypeVar, cast
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
+from twinledger.client.connection.warning import LedgerWarning, from_this_line
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
-from twinledger.client.warning import LedgerWarning, from_this_line
 
 Result = TypeVar("Result")
 Item = TypeVar("Item")

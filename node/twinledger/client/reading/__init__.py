@@ -6,8 +6,8 @@ Read in this order: ``single_node`` (one question to one node), ``streams`` (str
 another node) and ``plain_reads``; ``light_client`` (the newest certified head) with ``head_file``
 and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams``,
 ``verified_access`` and ``verified_models``; ``proven_records`` and ``proven_trace`` (from claims to
-records); ``agreement`` (reads while certification lags); ``whole_twins`` (lists with properties);
-``past`` (twins as they were); ``recorded_samples`` (samples, checked against their totals);
-``twin_requests`` (the messages that both kinds of reads take); and ``best_effort`` with
-``model_lists`` (reads for warnings and for subtypes).
+records); ``agreement`` (reads while certification lags); ``twin_lists`` (with subtypes or
+properties); ``past`` (twins as they were); ``recorded_samples`` (samples, checked against their
+totals); ``twin_requests`` (the messages that both kinds of reads take); and ``best_effort`` (reads
+for warnings).
 """

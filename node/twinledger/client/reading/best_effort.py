@@ -8,8 +8,8 @@ from difflib import get_close_matches
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.warning import warn
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import listing

@@ -12,8 +12,8 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_checking import all_rules
 from twinledger.client.rule_rights import SAMPLED_TWINS, needs_of
+from twinledger.client.rule_warnings.rule_checking import all_rules
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
 from twinledger.queries.trace import Direction

@@ -6,6 +6,7 @@ from typing import Final
 
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
@@ -16,7 +17,6 @@ from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.rule_warnings.rights import Outlook
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
-from twinledger.client.warning import warn
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.receipt import EventKind

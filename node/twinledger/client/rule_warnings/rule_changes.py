@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.client import rule_checking
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import SAMPLED_TWINS, sampled_twins
+from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.errors import Code, suppress_codes

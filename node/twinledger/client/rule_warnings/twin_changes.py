@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from twinledger.client import rule_checking
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
+from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.errors import Code, suppress_codes

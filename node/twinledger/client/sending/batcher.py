@@ -16,10 +16,10 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Time
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.recording import Recorder, Unrecorded
 from twinledger.client.sending.sender import Sender
-from twinledger.client.warning import LedgerWarning
 from twinledger.client.wire import Value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US

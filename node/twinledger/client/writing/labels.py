@@ -9,8 +9,8 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort, some
-from twinledger.client.reading.model_lists import model_parents
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.twin_lists import model_parents
 from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.models.records import CHECKED_PREFIX
 

@@ -13,6 +13,7 @@ from weakref import WeakValueDictionary
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
@@ -22,7 +23,6 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.sending.guards import check_operations, named_values
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Attempt, Result
-from twinledger.client.warning import warn
 from twinledger.client.wire import PropertyValue
 from twinledger.client.writing.doubts import doubts
 from twinledger.client.writing.enums import enum_values, may_have_names, with_enum_values

@@ -14,7 +14,7 @@ from twinledger.mirror.aas.identifiers import DIGIT_PREFIX, ID_SHORT, Json, id_s
 from twinledger.mirror.aas.shells import ELEMENTS_MAX, TWIN_ID, Outline, Shells
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import ListedTwin, TwinDetail
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.paging import Paging
 from twinledger.mirror.reading.view import View
 

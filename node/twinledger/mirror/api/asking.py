@@ -12,8 +12,9 @@ from twinledger.client.typed_times import block_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.reading import chain, filters
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, time_of
+from twinledger.mirror.reading import chain
+from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, time_of
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web.visitors import identity_of, mirror_of
 

@@ -17,7 +17,7 @@ from twinledger.mirror.graphs.answers import (
     Scope,
 )
 from twinledger.mirror.graphs.formats import Format
-from twinledger.mirror.reading.filters import EVERY_TWIN, time_of
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, time_of
 from twinledger.mirror.reading.view import View
 
 router: Final = APIRouter(tags=["Graph"])

@@ -9,7 +9,7 @@ from twinledger.mirror.api.answering import describe, json_answer, page_answer
 from twinledger.mirror.api.asking import After, Asker, Limit, Since, Until, read_body
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary
 from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.answers import RuleCheck, Trial

@@ -35,11 +35,12 @@ from twinledger.mirror.api.asking import (
 from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving
-from twinledger.mirror.reading import filters, ranking, samples, totals, units
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
-from twinledger.mirror.reading.filters import time_of
-from twinledger.mirror.reading.ranking import Statistic
-from twinledger.mirror.reading.totals import SeriesTotals
+from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.mirror.reading.series import ranking, samples, totals, units
+from twinledger.mirror.reading.series.ranking import Statistic
+from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.twins.range_totals import check_range, combined

@@ -33,7 +33,6 @@ from twinledger.mirror.proofs import proving, vouching
 from twinledger.mirror.reading import (
     contents,
     details,
-    filters,
     history,
     menus,
     path_values,
@@ -49,7 +48,8 @@ from twinledger.mirror.reading.answers import (
     TwinDetail,
     Value,
 )
-from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import selecting
 from twinledger.twins.content.records import Content
 

@@ -14,8 +14,9 @@ from twinledger.client.writing.times import SERIES, replaced_times, stated_times
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import details, model_scope, rules
+from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.rule_text.coverage import mistaken_for

@@ -2,9 +2,8 @@
 
 Read in this order: `schema` and `views` (the tables) with their `migrations`, `values` (a value in
 their columns), `connecting` with `failures` (SQLite or PostgreSQL), `position` and `state` (for
-readers). Then `blocks` (the input) and `writing`, which derives rows with `state_rows`,
-`history_rows` and `changes`, completes them with `stored_changes`, and stores them with
-`state_tables`, `series_ids` and `bulk`. Last `checking` with `findings`; it shares `roots` with the
-writer. `subtrees` keeps the hashes that tiles need, and `typed_values` the form of a value that
-filters compare.
+readers). Then `blocks` (the input) and `writing`, which gets its rows from `deriving`, completes
+them with `stored_changes`, and stores them with `state_tables`, `series_ids` and `bulk`. Last
+`checking` with `findings`; it shares `roots` with the writer. `subtrees` keeps the hashes that
+tiles need.
 """

@@ -24,15 +24,15 @@ from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
-from twinledger.mirror.database.changes import ChangeRows
 from twinledger.mirror.database.connecting import Database, is_sqlite, streamed
+from twinledger.mirror.database.deriving.changes import ChangeRows
+from twinledger.mirror.database.deriving.history_rows import HistoryRows
+from twinledger.mirror.database.deriving.state_rows import rows_of
 from twinledger.mirror.database.findings import Finding, Findings
-from twinledger.mirror.database.history_rows import HistoryRows
 from twinledger.mirror.database.position import Position, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.database.state_rows import rows_of
 from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of

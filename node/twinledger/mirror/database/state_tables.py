@@ -7,10 +7,10 @@ from typing import Any, Final
 from sqlalchemy import Connection, Select, Table, delete, func, insert, select
 
 from twinledger.mirror.database import bulk, schema
-from twinledger.mirror.database.changes import Writes
 from twinledger.mirror.database.connecting import is_sqlite
+from twinledger.mirror.database.deriving.changes import Writes
+from twinledger.mirror.database.deriving.state_rows import projections_of, rows_of
 from twinledger.mirror.database.schema import Values, twin_counts, twins
-from twinledger.mirror.database.state_rows import projections_of, rows_of
 
 _IDS_IN_A_QUERY: Final = 5_000
 _GROUP: Final = (twins.c.model, twins.c.owner, twins.c.retired)

@@ -32,8 +32,8 @@ from sqlalchemy.dialects import postgresql, sqlite
 
 from twinledger.ledger.state import StateView
 from twinledger.mirror.database.bulk import first_row
-from twinledger.mirror.database.changes import ABSENT, Previous
 from twinledger.mirror.database.connecting import is_sqlite
+from twinledger.mirror.database.deriving.changes import ABSENT, Previous
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.database.schema import (
     blocks,

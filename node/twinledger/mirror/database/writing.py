@@ -19,10 +19,10 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import bulk, schema, state_tables, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
-from twinledger.mirror.database.changes import ChangeRows, Writes
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
+from twinledger.mirror.database.deriving.changes import ChangeRows, Writes
+from twinledger.mirror.database.deriving.history_rows import HistoryRows
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
-from twinledger.mirror.database.history_rows import HistoryRows
 from twinledger.mirror.database.migrations import FORMAT, migrated_as
 from twinledger.mirror.database.position import Position, identify, read_label, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database

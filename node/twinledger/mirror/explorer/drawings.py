@@ -11,7 +11,7 @@ from twinledger.mirror.explorer import words
 from twinledger.mirror.explorer.charts import Drawing, Extent
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading.answers import Bucket, Chart, is_series
-from twinledger.mirror.reading.plots import Plot, Reading
+from twinledger.mirror.reading.series.plots import Plot, Reading
 from twinledger.proofs.wording.phrases import plural
 
 _GAP: Final = 5

@@ -17,7 +17,7 @@ from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.reading.filters import time_of
+from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.visitors import identity_of, mirror_of
 

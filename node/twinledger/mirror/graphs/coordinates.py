@@ -14,7 +14,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Quantity
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.view import View
 
 _PLANE: Final = ("x", "y")

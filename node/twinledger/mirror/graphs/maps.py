@@ -17,9 +17,10 @@ from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Link, Point
 from twinledger.mirror.graphs.loading import Direction, Search
-from twinledger.mirror.reading import menus, twins, units, warnings
+from twinledger.mirror.reading import menus, twins, warnings
 from twinledger.mirror.reading.answers import Quantity, Span
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.view import View
 
 DOTS_MAX: Final = 1_000

@@ -17,7 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs.answers import TWINS_MAX, Graph, Part, Question, Scope
 from twinledger.mirror.graphs.loading import Direction, Search
 from twinledger.mirror.reading import twins, warnings
-from twinledger.mirror.reading.filters import Filter
+from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.view import View
 
 CYCLES_MAX: Final = 100

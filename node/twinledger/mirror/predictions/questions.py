@@ -17,9 +17,9 @@ from twinledger.mirror.predictions.answers import (
     Predictors,
     Scorecard,
 )
-from twinledger.mirror.reading import past_values, units
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.series import past_values, units
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import Allowance, View

@@ -6,11 +6,10 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 Read in this order:
 
 * the frame: `view`, `mirror` with `turns`, `answers` and `paging`;
-* filters: `filters` (their text), `models`, `model_scope` and `declarations` (what models say),
-  `predicates` (their meaning), `warnings` with `operand_checks`;
+* `models` and `filtering`: which twins a question is about; `warnings` with `operand_checks`;
 * the questions: `twins` with `details` and `path_values`, `history`, `menus`,
-  `chain`, `consortium`, `overview`, and `rules` with `past_values`;
-* values over time: `samples`, `totals`, `ranking` and `plots`, with `units` and `arrivals`;
+  `chain`, `consortium`, `overview`, and `rules`;
+* `series`, the questions about values over time;
 * `contents`, the one question that also needs the node: private values and files;
 * `sql`, from which the questions about twins are built.
 """

@@ -18,7 +18,7 @@ from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import arrivals, incoming
+from twinledger.mirror.reading import incoming
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     HistoryEntry,
@@ -27,6 +27,7 @@ from twinledger.mirror.reading.answers import (
     ValueChange,
 )
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
+from twinledger.mirror.reading.series import arrivals
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped, logged_keys

@@ -14,9 +14,10 @@ from sqlalchemy import FromClause, Select, func, select, true
 
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import chain, model_scope
+from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.filtering import model_scope
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias

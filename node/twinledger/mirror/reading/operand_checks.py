@@ -15,10 +15,10 @@ from twinledger.dtdl.conversion import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
-from twinledger.mirror.database.typed_values import Kind, fold, typed, typed_text
-from twinledger.mirror.reading import declarations
-from twinledger.mirror.reading.filters import Condition, Operand, Operator
-from twinledger.mirror.reading.predicates import (
+from twinledger.mirror.database.deriving.typed_values import Kind, fold, typed, typed_text
+from twinledger.mirror.reading.filtering import declarations
+from twinledger.mirror.reading.filtering.filters import Condition, Operand, Operator
+from twinledger.mirror.reading.filtering.predicates import (
     ORDERINGS,
     Comparison,
     Predicate,

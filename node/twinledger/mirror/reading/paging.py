@@ -19,7 +19,7 @@ from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.schema import blocks
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.filters import UNSTORABLE
+from twinledger.mirror.reading.filtering.filters import UNSTORABLE
 from twinledger.mirror.reading.view import View
 
 Item = TypeVar("Item")

@@ -23,7 +23,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.past_values import (
+from twinledger.mirror.reading.series.past_values import (
     UNKNOWN,
     PastValue,
     keys_holding,

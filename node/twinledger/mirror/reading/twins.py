@@ -11,12 +11,13 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import path_values, units, warnings
+from twinledger.mirror.reading import path_values, warnings
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series
 from twinledger.mirror.reading.details import get
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows

@@ -14,12 +14,13 @@ from sqlalchemy import select
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
-from twinledger.mirror.reading import declarations, model_scope, operand_checks
-from twinledger.mirror.reading.filters import EVERY_TWIN, SEARCH, Filter, Operator
+from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
+from twinledger.mirror.reading import operand_checks
+from twinledger.mirror.reading.filtering import declarations, model_scope
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
+from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.menus import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.predicates import Predicate
 from twinledger.mirror.reading.sql import rights, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.selecting import Selection

@@ -8,8 +8,9 @@ from sqlalchemy import select
 from twinledger.client.rule_rights import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import consortium, model_scope
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart

@@ -15,8 +15,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.past_values import UNKNOWN, read_path, time_of_change
 from twinledger.mirror.reading.rules import RuleInput
+from twinledger.mirror.reading.series.past_values import UNKNOWN, read_path, time_of_change
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Verdict
 from twinledger.mirror.trials.timeline import Write

@@ -21,7 +21,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.past_values import keys_below, keys_holding, value_at
+from twinledger.mirror.reading.series.past_values import keys_below, keys_holding, value_at
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View

@@ -13,7 +13,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
-from twinledger.mirror.reading.past_values import CHANGE_COLUMNS, changed_value
+from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed_value
 from twinledger.mirror.reading.sql.large_values import items_in
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View

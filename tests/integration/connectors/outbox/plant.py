@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.integration.single_node import SingleNode
 from twinledger.client import Identity, Ledger, Profile, Role, connect
-from twinledger.client.warning import redirected
+from twinledger.client.connection.warning import redirected
 from twinledger.connectors import Outbox, Problem
 
 START_US = 1_700_000_000_000_000

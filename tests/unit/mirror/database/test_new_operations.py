@@ -7,7 +7,7 @@ IN_CHANGES = {
     *("create_twin", "update_twin", "migrate_twin", "transfer_twin", "retire_twin"),
     *("relate", "unrelate"),
 }
-"""The kinds for which mirror/database/changes.py derives rows."""
+"""The kinds for which mirror/database/deriving/changes.py derives rows."""
 NOT_IN_CHANGES = {
     "put_access_rule",
     "delete_access_rule",

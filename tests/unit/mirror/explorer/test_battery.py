@@ -28,9 +28,10 @@ from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.graphs import formats, maps, questions
 from twinledger.mirror.graphs.answers import Scope
-from twinledger.mirror.reading import chain, details, history, incoming, overview, plots
+from twinledger.mirror.reading import chain, details, history, incoming, overview
 from twinledger.mirror.reading.answers import ModelInUse, Quantity
-from twinledger.mirror.reading.filters import Filter
+from twinledger.mirror.reading.filtering.filters import Filter
+from twinledger.mirror.reading.series import plots
 from twinledger.twins.models.describing import own_parts
 from twinledger.v1.model_pb2 import Model
 

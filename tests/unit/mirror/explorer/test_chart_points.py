@@ -8,7 +8,7 @@ from twinledger.mirror.explorer.pages import compare
 from twinledger.mirror.explorer.pages.twin_charts import opening_length
 from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.reading.answers import Bucket, Chart
-from twinledger.mirror.reading.plots import Plot, Reading
+from twinledger.mirror.reading.series.plots import Plot, Reading
 
 DIP = Bucket(0, DAY_US, 2, 65.0, 97.0, 162.0, 81.0, 97.0, 65.0)
 CHART = Chart("pack", "telemetry/soh", "", DAY_US, (DIP,), 1)

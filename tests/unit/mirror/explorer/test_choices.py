@@ -14,7 +14,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.explorer import frame, words
 from twinledger.mirror.explorer.pages import compare, members
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading.filters import EVERY_TWIN
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN
 from twinledger.mirror.reading.view import View
 
 NOON_US = 20_000 * DAY_US + 12 * HOUR_US

@@ -11,8 +11,8 @@ from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, hi
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.mirror.graphs import maps
-from twinledger.mirror.reading import filters
 from twinledger.mirror.reading.answers import Quantity
+from twinledger.mirror.reading.filtering import filters
 
 LATER_US = BUILT_US + 10**9
 

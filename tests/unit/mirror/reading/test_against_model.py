@@ -25,17 +25,10 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import (
-    history,
-    menus,
-    operand_checks,
-    overview,
-    ranking,
-    samples,
-    twins,
-)
+from twinledger.mirror.reading import history, menus, operand_checks, overview, twins
 from twinledger.mirror.reading.answers import TwinDetail
-from twinledger.mirror.reading.filters import EVERY_TWIN, keys_of, parse_search
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, keys_of, parse_search
+from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql import rights, selecting, sorting
 from twinledger.queries.rebuilding import ByDeviceTime, Update
 

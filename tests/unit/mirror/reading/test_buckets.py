@@ -16,7 +16,7 @@ from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.limits import DAY_US, MINUTE_US, SECOND_US
-from twinledger.mirror.reading import plots, ranking, samples, totals
+from twinledger.mirror.reading.series import plots, ranking, samples, totals
 from twinledger.mirror.reading.view import View
 
 ZONES = ("UTC", "Europe/Berlin", "America/Santiago", "Asia/Kathmandu", "Australia/Lord_Howe")

@@ -18,9 +18,10 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.graphs import questions
 from twinledger.mirror.graphs.answers import Graph, Question, Scope
-from twinledger.mirror.reading import ranking, twins
-from twinledger.mirror.reading.filters import parse
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.series import ranking
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 

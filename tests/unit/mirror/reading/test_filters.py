@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.mirror.database.story import refused
 from twinledger.ledger.errors import Code
-from twinledger.mirror.reading.filters import (
+from twinledger.mirror.reading.filtering.filters import (
     Filter,
     Operator,
     keys_of,

@@ -18,8 +18,9 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.explorer.pages.twins import _listing
 from twinledger.mirror.graphs import answers, maps
-from twinledger.mirror.reading import details, history, menus, past_values, samples, twins
+from twinledger.mirror.reading import details, history, menus, twins
 from twinledger.mirror.reading.answers import Span
+from twinledger.mirror.reading.series import past_values, samples
 from twinledger.mirror.reading.view import Allowance, View
 
 LARGE = "x" * 2_000

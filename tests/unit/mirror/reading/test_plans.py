@@ -9,7 +9,7 @@ from scripts.benchmark.mirror import questions
 from scripts.benchmark.mirror.parts import Setting
 from twinledger.mirror.database.connecting import Database, driver_of
 from twinledger.mirror.reading import twins
-from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.sql import selecting, sorting
 from twinledger.mirror.reading.view import View
 

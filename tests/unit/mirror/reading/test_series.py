@@ -16,9 +16,10 @@ from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.predictions import questions
-from twinledger.mirror.reading import plots, ranking, samples, totals, twins
+from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Unconverted
-from twinledger.mirror.reading.filters import parse, parse_search
+from twinledger.mirror.reading.filtering.filters import parse, parse_search
+from twinledger.mirror.reading.series import plots, ranking, samples, totals
 from twinledger.mirror.reading.view import View
 from twinledger.v1.operation_pb2 import MigrateTwin
 

@@ -26,18 +26,10 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import (
-    chain,
-    consortium,
-    history,
-    menus,
-    overview,
-    ranking,
-    samples,
-    twins,
-)
+from twinledger.mirror.reading import chain, consortium, history, menus, overview, twins
 from twinledger.mirror.reading.answers import Quantity, Span, ValueChange
-from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql import sorting
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Effect, Permission

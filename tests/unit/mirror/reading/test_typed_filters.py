@@ -15,9 +15,9 @@ from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.typed_values import fold, instant_of, number_of, typed
+from twinledger.mirror.database.deriving.typed_values import fold, instant_of, number_of, typed
 from twinledger.mirror.reading import twins
-from twinledger.mirror.reading.filters import parse
+from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.sql import selecting, sorting
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View

@@ -18,7 +18,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.roles import Role
-from twinledger.mirror.reading.filters import Condition, Filter, keys_of
+from twinledger.mirror.reading.filtering.filters import Condition, Filter, keys_of
 from twinledger.mirror.reading.view import View
 from twinledger.queries.updates import updates_of
 from twinledger.twins import reading

@@ -25,11 +25,13 @@ from twinledger.mirror.explorer import (
 from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import filters, menus, model_scope, plots, ranking
+from twinledger.mirror.reading import menus
 from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
-from twinledger.mirror.reading.filters import Filter
-from twinledger.mirror.reading.plots import Plot
-from twinledger.mirror.reading.ranking import Statistic
+from twinledger.mirror.reading.filtering import filters, model_scope
+from twinledger.mirror.reading.filtering.filters import Filter
+from twinledger.mirror.reading.series import plots, ranking
+from twinledger.mirror.reading.series.plots import Plot
+from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
 

@@ -16,7 +16,7 @@ from twinledger.mirror.graphs import formats, questions
 from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
 from twinledger.mirror.graphs.formats import Format
 from twinledger.mirror.reading import menus
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, parse_search
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.headers import file_name
 from twinledger.proofs.wording.phrases import plural

@@ -25,9 +25,10 @@ from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.maps import Map, Scale
-from twinledger.mirror.reading import plots, twins
+from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
-from twinledger.mirror.reading.filters import parse_search
+from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural

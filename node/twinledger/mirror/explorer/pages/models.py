@@ -10,8 +10,9 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.reading import consortium, menus, model_scope
+from twinledger.mirror.reading import consortium, menus
 from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import ModelRecord

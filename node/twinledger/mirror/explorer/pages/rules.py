@@ -20,9 +20,10 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import firings, sentences
 from twinledger.mirror.explorer.pages.chain import transaction_id_of
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import details, plots, rules
-from twinledger.mirror.reading.plots import Plot
+from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVersion
+from twinledger.mirror.reading.series import plots
+from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule

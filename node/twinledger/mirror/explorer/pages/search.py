@@ -6,7 +6,8 @@ from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import consortium, filters, menus, rules, twins
+from twinledger.mirror.reading import consortium, menus, rules, twins
+from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.view import View
 
 _LISTED_MAX: Final = 12

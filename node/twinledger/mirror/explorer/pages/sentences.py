@@ -17,8 +17,8 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import HistoryEntry, ValueChange
-from twinledger.mirror.reading.arrivals import LATE_US
 from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.series.arrivals import LATE_US
 
 _EFFECTS_MAX: Final = 4
 _SENTENCE_MAX: Final = 240

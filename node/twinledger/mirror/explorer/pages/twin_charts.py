@@ -18,9 +18,9 @@ from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import plots
 from twinledger.mirror.reading.answers import TwinDetail, Value, is_series
-from twinledger.mirror.reading.plots import Plot
+from twinledger.mirror.reading.series import plots
+from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.sql.periods import Period
 
 _LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}

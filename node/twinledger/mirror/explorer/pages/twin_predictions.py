@@ -12,8 +12,8 @@ from twinledger.mirror.explorer.charts import Drawing, Extent, TimeChart
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.predictions import questions
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
-from twinledger.mirror.reading import plots
 from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.scoring import AnomalyScore, ForecastScore
 from twinledger.proofs.wording.phrases import plural

@@ -12,7 +12,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.reading import consortium, filters, menus, model_scope, path_values, twins
+from twinledger.mirror.reading import consortium, menus, path_values, twins
 from twinledger.mirror.reading.answers import (
     ListedTwin,
     ModelInUse,
@@ -21,6 +21,7 @@ from twinledger.mirror.reading.answers import (
     Value,
     is_series,
 )
+from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.view import Allowance, View
 from twinledger.proofs.wording.phrases import plural
 

@@ -13,9 +13,9 @@ from sqlalchemy import FromClause, Select, and_, case, or_, select, true
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.connecting import refuse_when_late, streamed
-from twinledger.mirror.database.typed_values import Item, Kind, items_of
+from twinledger.mirror.database.deriving.typed_values import Item, Kind, items_of
 from twinledger.mirror.reading.answers import is_series
-from twinledger.mirror.reading.predicates import Predicate
+from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment

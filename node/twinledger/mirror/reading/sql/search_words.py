@@ -8,7 +8,7 @@ from sqlalchemy import FromClause, Select, and_, or_, select, union_all
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import Item, Kind, fold
+from twinledger.mirror.database.deriving.typed_values import Item, Kind, fold
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql import changed_twins, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql

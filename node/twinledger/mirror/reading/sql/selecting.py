@@ -27,10 +27,10 @@ from sqlalchemy import (
 )
 
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import Kind
-from twinledger.mirror.reading import declarations, model_scope
-from twinledger.mirror.reading.filters import Condition, Filter
-from twinledger.mirror.reading.predicates import Predicate, predicate_of
+from twinledger.mirror.database.deriving.typed_values import Kind
+from twinledger.mirror.reading.filtering import declarations, model_scope
+from twinledger.mirror.reading.filtering.filters import Condition, Filter
+from twinledger.mirror.reading.filtering.predicates import Predicate, predicate_of
 from twinledger.mirror.reading.sql import changed_twins, rights, search_words, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.changed_twins import ChangedTwin

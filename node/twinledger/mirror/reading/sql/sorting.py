@@ -18,9 +18,9 @@ from twinledger.dtdl.conversion import SAME, Conversion, conversion
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import ORDERED_KINDS, Kind, number_of, typed
-from twinledger.mirror.reading.filters import Filter
-from twinledger.mirror.reading.predicates import Comparison
+from twinledger.mirror.database.deriving.typed_values import ORDERED_KINDS, Kind, number_of, typed
+from twinledger.mirror.reading.filtering.filters import Filter
+from twinledger.mirror.reading.filtering.predicates import Comparison
 from twinledger.mirror.reading.sql import rights, selecting, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.selecting import Ids, Selection

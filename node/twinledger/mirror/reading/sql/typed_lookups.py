@@ -23,10 +23,10 @@ from sqlalchemy.dialects.postgresql import JSON
 
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import is_sqlite
-from twinledger.mirror.database.typed_values import Kind
+from twinledger.mirror.database.deriving.typed_values import Kind
 from twinledger.mirror.reading.answers import is_series
-from twinledger.mirror.reading.filters import Operator, keys_of
-from twinledger.mirror.reading.predicates import ORDERINGS, Comparison, Predicate
+from twinledger.mirror.reading.filtering.filters import Operator, keys_of
+from twinledger.mirror.reading.filtering.predicates import ORDERINGS, Comparison, Predicate
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick

@@ -18,7 +18,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import planning_once
-from twinledger.mirror.reading import arrivals, units
 from twinledger.mirror.reading.answers import (
     Chart,
     Page,
@@ -27,8 +26,9 @@ from twinledger.mirror.reading.answers import (
     Span,
     is_series,
 )
-from twinledger.mirror.reading.filters import keys_of
+from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.series import arrivals, units
 from twinledger.mirror.reading.sql import large_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.buckets import (

@@ -11,8 +11,8 @@ from sqlalchemy import Select, select
 
 from twinledger.dtdl.conversion import SAME
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import arrivals, samples, units
 from twinledger.mirror.reading.answers import Chart, is_series
+from twinledger.mirror.reading.series import arrivals, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View

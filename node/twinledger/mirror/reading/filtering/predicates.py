@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.client.typed_times import relative_time
 from twinledger.dtdl.conversion import conversion, unit_named
 from twinledger.ledger.canonical import Timestamp
-from twinledger.mirror.database.typed_values import (
+from twinledger.mirror.database.deriving.typed_values import (
     Item,
     Kind,
     Typed,
@@ -23,8 +23,8 @@ from twinledger.mirror.database.typed_values import (
     typed,
     typed_text,
 )
-from twinledger.mirror.reading.declarations import Declaration, Declared
-from twinledger.mirror.reading.filters import Condition, Operand, Operator
+from twinledger.mirror.reading.filtering.declarations import Declaration, Declared
+from twinledger.mirror.reading.filtering.filters import Condition, Operand, Operator
 
 ORDERINGS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
     Operator.GT: operator.gt,

@@ -1,19 +1,32 @@
-"""Lists twins by model. A node compares whole ids, so subtypes and short names are found here."""
+"""Lists twins: by their model's family, and whole.
 
+A node compares whole model ids, so subtypes and short names are found here. A whole twin is read as
+`twins.get` reads it: it has the same proof and hides the same parts, and no answer is larger than
+one twin.
+"""
+
+import asyncio
+from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from typing import Final
 
+from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.twins import TwinSummary
-from twinledger.client.warning import warn
+from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models.family import abbreviated_by, family
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
+
+READ_AHEAD: Final = 32
+"""The most twins that are being read, or wait for the caller. They share their round trips."""
 
 
 async def model_parents(reads: Reads) -> dict[str, list[str]]:
@@ -51,6 +64,30 @@ class Listing:
             async for twin in twins:
                 if not self._family or twin.model in self._family:
                     yield twin
+
+
+async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin, None]:
+    """Yields the twins of a list in its order, with their properties and relationships."""
+    reading = deque[asyncio.Task[Twin | None]]()
+    try:
+        async with aclosing(listing.summaries()) as summaries:
+            async for summary in summaries:
+                reading.append(asyncio.create_task(_if_listed(reads, summary.id, listing)))
+                if len(reading) == READ_AHEAD and (twin := await reading.popleft()):
+                    yield twin
+        while reading:
+            if twin := await reading.popleft():
+                yield twin
+    finally:
+        await cancel_and_wait(*reading)
+
+
+async def _if_listed(reads: Reads, twin_id: str, listing: Listing) -> Twin | None:
+    """Returns a twin, or None if it was hidden or stopped matching since its page was read."""
+    with suppress_codes(Code.TWIN_NOT_FOUND):
+        if listing.matches(twin := await reads.twin(twin_id, None)):
+            return twin
+    return None
 
 
 def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:

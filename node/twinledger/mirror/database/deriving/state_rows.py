@@ -19,8 +19,8 @@ from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.typed_values import typed_rows
 from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.content.records import CONTENTS, Content

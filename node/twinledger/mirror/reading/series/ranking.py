@@ -17,12 +17,12 @@ from twinledger.dtdl.conversion import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import arrivals, samples, units
 from twinledger.mirror.reading.answers import Bucket, RankedTwin, Ranking, Unconverted
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.predicates import Predicate
+from twinledger.mirror.reading.series import arrivals, samples, units
 from twinledger.mirror.reading.sql import buckets, rights
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces

@@ -12,8 +12,8 @@ from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import arrivals, samples, units
 from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.series import arrivals, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View

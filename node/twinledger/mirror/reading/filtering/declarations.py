@@ -7,8 +7,8 @@ from typing import Final, NamedTuple, TypeAlias
 from sqlalchemy import select
 
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.typed_values import fold
-from twinledger.mirror.reading.filters import keys_of
+from twinledger.mirror.database.deriving.typed_values import fold
+from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.describing import Part, part_at

@@ -15,7 +15,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import split_leaf
-from twinledger.mirror.database.history_rows import Update
+from twinledger.mirror.database.deriving.history_rows import Update
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import (
     NO_VALUE,

@@ -3,7 +3,7 @@
 from sqlalchemy import select
 
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.filters import Filter
+from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.family import Families
 

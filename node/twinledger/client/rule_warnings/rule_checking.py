@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from twinledger import rule_text
 from twinledger.client.models import Models
-from twinledger.client.reading.model_lists import model_parents
+from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import sampled_twins
