@@ -211,7 +211,7 @@ def test_a_damaged_record_does_not_keep_the_database_from_its_repair(tmp_path, c
     execute(url, "UPDATE records SET value = x'00' WHERE CAST(key AS TEXT) LIKE '%reported/starts'")
     with opened(url) as (database, _):
         assert {each.in_state for each in check(database).findings} == {True}
-    assert "mirror check --repair" in caplog.text
+    assert "is damaged: repair it" in caplog.text
 
 
 def test_a_blocked_migration_leaves_the_version_that_the_release_opens(database_url):

@@ -8,10 +8,10 @@ from sqlalchemy import Connection, text
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.deriving.state_rows import projections_of
 from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.additions import run
 from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.state_rows import projections_of
 from twinledger.mirror.database.views import replace_view
 from twinledger.twins.state_keys import PROPERTIES, TELEMETRY
 
@@ -21,8 +21,9 @@ _TABLE: Final = """CREATE TABLE typed_values (twin_id {name} NOT NULL, "key" {na
     field {name} NOT NULL, position INTEGER NOT NULL, sort_key {name} NOT NULL,
     type {name} NOT NULL, number {double}, int64 BIGINT, instant_us BIGINT, text {name},
     folded {name}, PRIMARY KEY (twin_id, "key", field, position)){end}"""
-_INDEX: Final = """CREATE INDEX typed_values_in_order
-    ON typed_values ("key", field, sort_key, twin_id)"""
+_INDEX: Final = (
+    'CREATE INDEX typed_values_in_order ON typed_values ("key", field, sort_key, twin_id)'
+)
 _VIEW: Final = """twin_id, model, owner, key || field AS full_key, position, type, number,
         int64, TIME(instant_us) AS instant, instant_us, text, folded, retired AS twin_retired
         FROM typed_values JOIN twins USING (twin_id)"""
@@ -69,5 +70,5 @@ def _rows(key: bytes, raw: bytes) -> list[Values]:
             for rest in projection.rows(leading, raw)
         ]
     except (LedgerError, ValueError, TypeError):  # the repair needs a migrated database
-        _logger.warning("the record %r is damaged: run `twinledger mirror check --repair`", key)
+        _logger.warning("the record %r is damaged: repair it (docs/operations/mirror.md)", key)
         return []
