@@ -442,6 +442,20 @@ def test_a_ledger_without_models_or_series_reads_well(page, tmp_path):
     assert "So had car-2." in texts["/compare"]
 
 
+@pytest.mark.full
+def test_compare_names_the_closing_reading_of_a_period_that_has_no_other(page, tmp_path):
+    midnights = [(1_767_225_600_000_000, 125), (1_767_312_000_000_000, 140)]
+    meter = [op.create_twin("meter"), op.record("meter", {"kwh": midnights})]
+    period = "period=custom&from=2026-01-01T06:00Z&to=2026-01-02T00:00Z"
+    with devnet_aside(tmp_path / "D", 2) as net, MirrorRun(net.layout, tmp_path / "m") as mirror:
+        mirror.wait_for(aside(submit, net.layout, *meter).height)
+        visit(page, f"{mirror.url}/compare?of=kwh&by=increase&{period}")
+        text = page.inner_text("main")
+        page.close()
+    assert re.search(r"15\s+Of 1 twin, meter had the greatest increase", text)
+    assert "Only the closing reading, reported by admin" in text
+
+
 @contextmanager
 def devnet_aside(folder, nodes):
     with ExitStack() as stack:

@@ -401,7 +401,7 @@ def _first(
                 elements.text(f" had {lead}, {question.dates}.")
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
-            readings = plural(twin.count, "reading")
+            readings = plural(twin.count, "reading") if twin.count else "Only the closing reading"
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
             if texts := doubts(plot, of_amount=question.order == _AMOUNT):
                 start, end = map(words.time_parameter, (question.from_us, question.to_us))
