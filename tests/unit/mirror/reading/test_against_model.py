@@ -285,9 +285,11 @@ def test_samples_their_buckets_and_their_authors_are_those_that_were_recorded(wo
             chart = samples.chart(view, twin_id, key, steps=Steps(every_us), **bounds)
         assert [(s.time_us, s.value, s.version, s.authors) for s in listed] == rows
         buckets: dict[int, list[float]] = {}
-        for time_us, value, *_ in rows:
-            if is_number(value):
-                buckets.setdefault(time_us - time_us % every_us, []).append(value)
+        numeric = [row for row in rows if is_number(row[1])]
+        booleans = [] if numeric else [row for row in rows if isinstance(row[1], bool)]
+        assert chart.boolean == bool(booleans)
+        for time_us, value, *_ in numeric or booleans:
+            buckets.setdefault(time_us - time_us % every_us, []).append(float(value))
         assert [(b.from_us, b.count, b.min, b.max, b.sum, b.mean) for b in chart.buckets] == [
             (start, *statistics(numbers)) for start, numbers in buckets.items()
         ]
