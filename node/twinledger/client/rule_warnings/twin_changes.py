@@ -17,7 +17,7 @@ from twinledger.v1.rule_pb2 import RuleDefinition
 
 
 class Standing(NamedTuple):
-    """What decides which rules bind a twin."""
+    """The attributes of a twin that rules select it by."""
 
     id: str
     owner: str

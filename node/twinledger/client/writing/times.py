@@ -16,7 +16,7 @@ TwinKey: TypeAlias = tuple[str, str]
 SERIES: Final = "telemetry/"
 BOTH_COUNT: Final = "A second sample for a time replaces nothing: both stay, and both count."
 EARLY_1970_US: Final = range(10**8, SECONDS_OR_MILLISECONDS.stop)
-"""What the seconds and milliseconds of any time since 1973 are as microseconds."""
+"""The range of Unix times since 1973 in seconds or milliseconds, if misread as microseconds."""
 WRONG_UNIT: Final = "Were seconds or milliseconds taken for microseconds?"
 _DATED: Final = frozenset({"update_twin", "create_twin", "put_content"})
 

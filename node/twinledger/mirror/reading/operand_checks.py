@@ -38,7 +38,7 @@ _KINDS: Final = {
 }
 _DATE: Final = re.compile(r"[0-9]{4}(-[0-9]{2}){0,2}")
 _CALENDAR: Final = (("year", "1y"), ("month", "1mo"), ("day", "1d"))
-"""What a date stands for, by the number of its hyphens."""
+"""The period that `2026`, `2026-03` or `2026-03-01` names, indexed by the number of hyphens."""
 
 
 def kinds_to_try(scope: Selection, path: str, *, is_empty: bool) -> list[Kind]:

@@ -10,7 +10,7 @@ from datetime import UTC, tzinfo
 from itertools import islice
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, literal, null, select, tuple_
+from sqlalchemy import BigInteger, Row, Select, literal, null, select, tuple_
 
 from twinledger.client.local_time import Steps, zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue
@@ -79,21 +79,9 @@ def page(
     key = readable_key(paging.view, twin, path)
     if key is None:
         return replace(paging.page([], None), warnings=unknown_path(view, twin, path))
-    rows, update = Rows.logged(paging.view, key), alias(schema.updates, "page")
+    rows = Rows.logged(paging.view, key)
     table, order = rows.table, rows.order()
-
-    def of_update(name: str) -> Sql:
-        same = update.c.twin_id == twin_id, update.c.version == table.c.version
-        looked_up = select(update.c[name]).where(*same).scalar_subquery()
-        return (looked_up if is_series(key) else table.c[name]).label(name)
-
-    json: Sql = table.c.json
-    large: Sql = null()
-    if not is_series(key):  # a sample is never much larger than a small value
-        json, large = large_values.small(json), large_values.length(json)
-    source = of_update("authors"), of_update("block_time_us")
-    value = table.c.number, json.label("json"), large.label("large")
-    query = rows.of(twin_id, *arrivals.columns(rows), *order[2:], *value, *source)
+    query = _with_values_and_authors(rows, twin_id, key)
     query = query.where(Period.of(from_us, to_us).includes(table.c.time_us))
     if paging.position:
         start = (literal(each, BigInteger) for each in paging.position[: len(order)])
@@ -127,6 +115,23 @@ def page(
         return paging.page(samples, last)
     changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
     return replace(paging.page(samples, last), warnings=(*changes, *_in_objects(view, twin, path)))
+
+
+def _with_values_and_authors(rows: Rows, twin_id: str, key: str) -> Select[Any]:
+    table, update = rows.table, alias(schema.updates, "page")
+
+    def of_update(name: str) -> Sql:
+        same = update.c.twin_id == twin_id, update.c.version == table.c.version
+        looked_up = select(update.c[name]).where(*same).scalar_subquery()
+        return (looked_up if is_series(key) else table.c[name]).label(name)
+
+    json: Sql = table.c.json
+    large: Sql = null()
+    if not is_series(key):  # a sample is never much larger than a small value
+        json, large = large_values.small(json), large_values.length(json)
+    source = of_update("authors"), of_update("block_time_us")
+    value = table.c.number, json.label("json"), large.label("large")
+    return rows.of(twin_id, *arrivals.columns(rows), *rows.order()[2:], *value, *source)
 
 
 def chart(

@@ -45,7 +45,7 @@ class Doubts(NamedTuple):
 
 
 class _Rise(NamedTuple):
-    """What a counter did in a bucket, from the reading `base` to the reading `last`."""
+    """A counter's increase in a bucket, from the reading `base` to the reading `last`."""
 
     ends: Period
     base: _Reading
