@@ -82,16 +82,23 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
         text = "too much lies upstream to tell if only retired twins supply their other suppliers"
         return set(), (f"Twins may be missing: {text}.",)
     upstream, retired = _network_of(search), search.retired([*search.depths])
-    affected, loops = _reached(upstream, retired), nx.condensation(nx.DiGraph(upstream))
-    closed = (loops.nodes[each]["members"] for each, entering in loops.in_degree if not entering)
-    in_closed_loops = set[str]().union(*closed)
+    affected, parts = _reached(upstream, retired), nx.condensation(nx.DiGraph(upstream))
+    closed = (parts.nodes[each]["members"] for each, entering in parts.in_degree if not entering)
+    never_entered = set[str]().union(*closed)
     upstream.remove_nodes_from(retired)
-    # A loop that nothing enters, such as a heating circuit, has its source inside.
-    dry = twin_ids - _reached(upstream, set(upstream) - (affected - in_closed_loops))
-    text = (
-        f"These twins supply nothing, as only retired twins supply them: {warnings.some_of(dry)}."
-    )
-    return dry, (text,) if dry else ()
+    # A loop that nothing enters, such as a heating circuit, has its source inside. It may still
+    # run if a part of it is still a loop, but no relationship says which twin was the source.
+    loops = nx.strongly_connected_components(upstream.subgraph(never_entered))
+    circulating = _reached(upstream, {each for loop in loops if len(loop) > 1 for each in loop})
+    in_doubt = twin_ids - _reached(upstream, set(upstream) - affected)
+    dry = in_doubt - circulating
+    notes = {
+        "These twins supply nothing, as only retired twins supply them": dry,
+        "These twins count as suppliers, unless the retired twin of their loop was its source": (
+            in_doubt - dry
+        ),
+    }
+    return dry, tuple(f"{text}: {warnings.some_of(ids)}." for text, ids in notes.items() if ids)
 
 
 def _reached(network: _Network, starts: Collection[str]) -> set[str]:

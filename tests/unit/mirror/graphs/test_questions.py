@@ -77,15 +77,26 @@ def test_a_twin_that_only_retired_ones_supply_is_no_supplier(
         assert "may be missing" in ask(mirrored, questions.impact, "new").warnings[0]
 
 
-def test_a_circuit_still_supplies_after_one_of_its_consumers_has_retired(database_url: str) -> None:
-    pairs = "one>hall two>hall two>a a>two two>b b>two"
-    links = [pair.split(">") for pair in pairs.split()]
+@pytest.mark.parametrize(
+    ("pairs", "cut_off", "warning"),
+    [
+        ("two>hall two>old old>two two>b b>two", "", "unless the retired twin of their loop"),
+        ("pipe>hall old>pipe pipe>old", "hall", "supply nothing"),
+        ("rad>hall old>pipe pipe>rad rad>back back>old", "hall", "supply nothing"),
+        ("hall>one pipe>hall hall>old old>pipe", "hall", "supply nothing"),
+    ],
+)
+def test_a_circuit_with_a_retired_twin_supplies_only_while_a_loop_is_left(
+    database_url: str, pairs: str, cut_off: str, warning: str
+) -> None:
+    links = [pair.split(">") for pair in f"one>hall {pairs}".split()]
     with Mirrored(database_url) as mirrored:
         mirrored.run(*map(op.create_twin, sorted({end for link in links for end in link})))
         mirrored.run(*(op.relate(source, "feeds", target) for source, target in links))
-        mirrored.run(op.retire_twin("a"))
+        mirrored.run(op.retire_twin("old"))
         impact = ask(mirrored, questions.impact, "one")
-        assert (others(impact), impact.warnings) == ("", ())
+        assert others(impact) == cut_off
+        assert any(warning in each for each in impact.warnings)
 
 
 def test_a_relationship_that_no_twin_has_gets_a_warning(plant: Mirrored) -> None:
