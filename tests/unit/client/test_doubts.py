@@ -25,10 +25,6 @@ SECONDS = Timestamp(1_767_225_600)
             "book/at' holds a time",
         ),
         (ops.update_twin("a", set={"site/Latitude": -151.2}), "is no latitude"),
-        (
-            ops.update_twin("a", set={"at": {"type": "Point", "coordinates": [48, 123], "gps": 5}}),
-            "a position outside the globe",
-        ),
         (ops.create_twin("a", set={"site": {"lat": 1, "lng": 181}}), "is no longitude"),
         (ops.record("a", {"lon": [(NOW_US, 3.0), (NOW_US + 1, 1131.0)]}), "is no longitude"),
     ],

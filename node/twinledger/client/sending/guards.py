@@ -22,7 +22,6 @@ LEAD_US_MAX: Final = 366 * UNITS_US["d"]
 """A wrong unit or year lies beyond. Less only warns: a device with a fast clock keeps writing."""
 LONGITUDE_MAX: Final = 180
 LATITUDE_MAX: Final = 90
-_GEOMETRY_MEMBERS: Final = frozenset({"type", "coordinates", "bbox"})
 
 
 def check_operations(operations: Iterable[Operation], now_us: int) -> None:
@@ -67,34 +66,29 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
 def check_positions(value: PropertyValue) -> None:
     """Raises BAD_VALUE if a value holds a GeoJSON geometry that lies outside the globe.
 
-    A map with further members, such as `crs` or `unit`, may have other coordinates, and passes.
+    A map with the member `crs`, and a geometry whose `unit` is not degrees, are left alone.
     """
     if isinstance(value, dict) and "crs" not in value:
-        if value.keys() <= _GEOMETRY_MEMBERS and (position := position_outside(value)):
-            detail = (
-                f"the position {position} is outside the globe. The longitude comes first"
-                " (-180 to 180), then the latitude (-90 to 90)"
-            )
-            raise LedgerError(Code.BAD_VALUE, detail)
-        check_positions([*value.values()])
+        name = value.get("type")
+        schema = STANDARD.get(name[:1].lower() + name[1:]) if isinstance(name, str) else None
+        if schema and schema.fit({"type": name, "coordinates": value.get("coordinates")}):
+            if str(value.get("unit", "degrees")).lower().startswith(("deg", "°")):
+                _check_coordinates(value["coordinates"])
+        else:
+            check_positions([*value.values()])
     elif isinstance(value, list):
         for item in value:
             check_positions(item)
 
 
-def position_outside(value: PropertyValue) -> list[float] | None:
-    """Returns the first position outside the globe, if a value is a geometry without a `crs`."""
-    if not isinstance(value, dict) or "crs" in value:
-        return None
-    name = value.get("type")
-    schema = STANDARD.get(name[:1].lower() + name[1:]) if isinstance(name, str) else None
-    if schema and schema.fit({"type": name, "coordinates": value.get("coordinates")}):
-        return _first_outside(value["coordinates"])
-    return None
-
-
-def _first_outside(coordinates: Any) -> list[float] | None:
+def _check_coordinates(coordinates: Any) -> None:
     if not coordinates or isinstance(coordinates[0], list):
-        return next(filter(None, map(_first_outside, coordinates)), None)
-    is_outside = abs(coordinates[0]) > LONGITUDE_MAX or abs(coordinates[1]) > LATITUDE_MAX
-    return [*coordinates[:2]] if is_outside else None
+        for each in coordinates:
+            _check_coordinates(each)
+    elif abs(coordinates[0]) > LONGITUDE_MAX or abs(coordinates[1]) > LATITUDE_MAX:
+        detail = (
+            f"the position {coordinates[:2]} is outside the globe. The longitude comes first"
+            " (-180 to 180), then the latitude (-90 to 90). For other coordinates, add the"
+            " member crs or unit"
+        )
+        raise LedgerError(Code.BAD_VALUE, detail)

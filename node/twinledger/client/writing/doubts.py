@@ -13,9 +13,7 @@ from twinledger.client.sending.guards import (
     LONGITUDE_MAX,
     named_values,
     observed_us,
-    position_outside,
 )
-from twinledger.client.wire import from_message
 from twinledger.client.writing.times import EARLY_1970_US, WRONG_UNIT, stated_times
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
@@ -57,12 +55,6 @@ def _of_value(name: str, value: Value) -> Iterator[str]:
             for item in value.list_value.items:
                 yield from _of_value(name, item)
         case "map_value":
-            is_located = any(entry.key == "coordinates" for entry in value.map_value.entries)
-            if is_located and position_outside(from_message(value)):
-                yield (
-                    f"{excerpt(name)} has a position outside the globe. The longitude comes first."
-                    " If it is not in degrees, add the member crs."
-                )
             for entry in value.map_value.entries:
                 yield from _of_value(f"{name}/{entry.key}", entry.value)
 

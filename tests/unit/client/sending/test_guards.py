@@ -33,7 +33,9 @@ def test_only_a_geometry_in_degrees_must_lie_on_the_globe():
     )
     check_positions({"type": "Point", "coordinates": [412.5, 220], "unit": "mm"})
     with pytest.raises(LedgerError, match="is outside"):
-        check_positions({"at": {"type": "Point", "coordinates": [48, 123]}, "accuracy": 5})
+        check_positions({"type": "Point", "coordinates": [48, 123], "accuracy": 5})
+    with pytest.raises(LedgerError, match="add the member crs or unit"):
+        check_positions({"type": "Point", "coordinates": [48, 123], "unit": "Degree"})
     with pytest.raises(LedgerError, match=r"\[181, 0\] is outside"):
         check_positions([{"type": "LineString", "coordinates": [[0, 0], [181, 0]]}])
 
