@@ -203,7 +203,14 @@ def test_sort_keys_order_integers_and_doubles_exactly():
 
 @pytest.mark.parametrize(
     "pair",
-    [("İZMİR", "izmir"), ("ISPARTA", "\u0131sparta"), ("E\u0301", "é"), ("ЖЁЛТЫЙ", "жёлтый")],
+    [
+        ("İZMİR", "izmir"),
+        ("ISPARTA", "\u0131sparta"),
+        ("E\u0301", "é"),
+        ("ЖЁЛТЫЙ", "жёлтый"),
+        ("STRASSE", "Straße"),
+        ("ΟΔΌΣ", "οδόσ"),
+    ],
 )
 def test_case_and_the_spelling_of_an_accent_are_folded(pair):
     assert fold(pair[0]) == fold(pair[1])
