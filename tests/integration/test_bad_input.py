@@ -19,7 +19,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.values import to_wire
-from twinledger.node.calls.intake import Intake
+from twinledger.node.calls.admission_control import AdmissionControl
 from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.v1 import (
     consortium_service_pb2,
@@ -256,9 +256,9 @@ def twin(node: SingleNode) -> twin_service_pb2.Twin:
     return TwinServiceStub(node.channel).GetTwin(request, timeout=60).twin
 
 
-def client_intake(*, requests: int, calls: int) -> Intake:
+def client_intake(*, requests: int, calls: int) -> AdmissionControl:
     """Returns an intake with these limits for each caller."""
-    return Intake(
+    return AdmissionControl(
         TRANSACTIONS,
         bytes_each=requests * TRANSACTIONS,
         bytes_all=1 << 30,
@@ -269,7 +269,7 @@ def client_intake(*, requests: int, calls: int) -> Intake:
 
 def test_a_stream_over_the_limit_is_refused_with_a_retry_delay(tmp_path, monkeypatch):
     intake = client_intake(requests=8, calls=3)
-    monkeypatch.setattr("twinledger.node.serving._client_intake", lambda _: intake)
+    monkeypatch.setattr("twinledger.node.serving._client_admission", lambda _: intake)
     with SingleNode(tmp_path) as node:
         twins: Any = TwinServiceStub(node.channel)
         origin = twin_service_pb2.Cursor(height=0, index=0)
@@ -291,7 +291,7 @@ def test_a_client_with_too_many_open_requests_is_refused_and_others_are_served(
     tmp_path, monkeypatch
 ):
     intake = client_intake(requests=2, calls=100)
-    monkeypatch.setattr("twinledger.node.serving._client_intake", lambda _: intake)
+    monkeypatch.setattr("twinledger.node.serving._client_admission", lambda _: intake)
     with SingleNode(tmp_path) as node:
         device = Signer(IdentityName("utility/device"), SigningKey.generate())
         made = admit(device.identity, device.key.public_key, Role.DEVICE)

@@ -78,10 +78,10 @@ class Target:
     async def _waits(self) -> dict[str, int]:
         running = self.node.node
         return {
-            "pool": len(running.parts.pool),
-            "pool bytes": running.parts.pool.total_bytes,
-            "submitters": len(running.parts.feed._waiters),
-            "certified": len(running.parts.feed._certifiable),
+            "pool": len(running.components.pool),
+            "pool bytes": running.components.pool.total_bytes,
+            "submitters": len(running.components.notifier._waiters),
+            "certified": len(running.components.notifier._certifiable),
             "reads": MAX_SNAPSHOTS - running.resources.stores.chain._slots._value,
         }
 

@@ -129,7 +129,7 @@ async def consortium(
     running = [with_the_chain_of(runner, tmp_path / "made") for runner in (first, second)]
     await asyncio.gather(*(runner.start() for runner in running))
     try:
-        await eventually(lambda: any(r.live.parts.replica.leads for r in running))
+        await eventually(lambda: any(r.live.components.replica.leads for r in running))
         yield first, second, late, chain
     finally:
         await asyncio.gather(*(runner.stop() for runner in (first, second, late)))

@@ -51,7 +51,7 @@ from twinledger.devnet import creation
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance import key_rotation
 from twinledger.node.calls.authentication import Rates
-from twinledger.node.calls.shares import Shares
+from twinledger.node.calls.cpu_quota import CpuQuota
 from twinledger.node.clock import WRONG_US
 from twinledger.node.configuration import load
 from twinledger.node.monitoring.clock_watch import clock_warnings
@@ -131,7 +131,7 @@ class Site:
     def wrong_clocks(self) -> set[str]:
         """Returns the nodes whose clocks this node warns of."""
         assert self.node is not None
-        return {node or self.node_id for node in clock_warnings(self.node.parts.replica.clock)}
+        return {node or self.node_id for node in clock_warnings(self.node.components.replica.clock)}
 
     async def run(self, peers: Profile | None, tick_ms: int) -> None:
         """Runs the node as its process would. A killed node does not shut down cleanly."""
@@ -254,7 +254,7 @@ class SimulatedWorld:
 
     @property
     def leader(self) -> Site:
-        return next(site for site in self.up if site.node and site.node.parts.replica.leads)
+        return next(site for site in self.up if site.node and site.node.components.replica.leads)
 
     @property
     def follower(self) -> Site:
@@ -307,7 +307,7 @@ class SimulatedWorld:
     def _ordering_without(self, gone: Site) -> bool:
         nodes = [site.node for site in self.up if site.node]
         return all(
-            not node.parts.replica.core.configuration.is_voter(NodeId(gone.node_id))
+            not node.components.replica.core.configuration.is_voter(NodeId(gone.node_id))
             for node in nodes
         )
 
@@ -565,7 +565,7 @@ class SimulatedWorld:
         heads = dict[str, tuple[str, int, int]]()
         for site in self.up:
             if site.node is not None:
-                feed, chain = site.node.parts.feed, site.node.resources.stores.chain
+                feed, chain = site.node.components.notifier, site.node.resources.stores.chain
                 newest = chain.header(feed.height).hash().hex()[:8]
                 heads[site.node_id] = (newest, feed.height, feed.certified_height)
         return heads
@@ -684,7 +684,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (verify, "head_from_genesis"),
     ):
         yield patch.object(module, name, staticmethod(lru_cache(10_000)(getattr(module, name))))
-    for kind in (LeaderWatch, Pool, Rates, Shares):  # their clock is a default argument
+    for kind in (LeaderWatch, Pool, Rates, CpuQuota):  # their clock is a default argument
         bound = kind.__init__.__defaults__
         clocks = tuple(time.monotonic if each is REAL_MONOTONIC else each for each in bound or ())
         yield patch.object(kind.__init__, "__defaults__", clocks)

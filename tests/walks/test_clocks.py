@@ -21,7 +21,7 @@ YEAR_S = 365 * DAY_S
 def head_age_s(site: Site) -> float:
     """Returns how old a node's newest certified head looks to a client with a correct clock."""
     assert site.node is not None
-    certificate = site.node.parts.heads.certificate
+    certificate = site.node.components.heads.certificate
     assert certificate is not None
     return time.time() - signed_at_s(certificate.raw)
 
@@ -74,7 +74,7 @@ def two_of_three() -> Iterator[tuple[SimulatedWorld, Site, Site]]:
 
 
 def leads(site: Site) -> bool:
-    return site.node is not None and site.node.parts.replica.leads
+    return site.node is not None and site.node.components.replica.leads
 
 
 def pause(world: SimulatedWorld, seconds: float) -> None:

@@ -422,7 +422,7 @@ def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_sh
         liar, send, batch = world.leader, Transport.send, Heads._batch
         own, _, starved = honest = [site for site in world.up if site is not liar]
         assert liar.node is not None
-        old = liar.node.parts.feed.height
+        old = liar.node.components.notifier.height
 
         def starving(transport: Transport, messages: Any) -> None:
             if ON.get() is liar.machine:

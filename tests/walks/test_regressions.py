@@ -76,7 +76,7 @@ def test_its_vote_counts_when_the_leader_dies_before_it_heard_of_it(world) -> No
 def test_a_term_that_began_by_a_dropped_key_does_not_divide_a_bare_majority(world) -> None:
     """The candidate is in that term alone: the others cannot verify that a quorum consented."""
     site, timed_out = world.follower, election.timed_out
-    core, (old,) = site.node.parts.replica.core, site.node.resources.held.held
+    core, (old,) = site.node.components.replica.core, site.node.resources.held.held
     rotate(world, site, "--drop-old")
     world.check()
     term, sign = core.term, NodeSignatures.sign

@@ -22,7 +22,7 @@ from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.subtrees import WIDTH
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.web.visitors import identity_of, mirror_of
+from twinledger.mirror.web.principals import identity_of, mirror_of
 
 _PATH: Final = re.compile(
     r"tile/(?P<level>entries|[0-9]|[1-5][0-9]|6[0-3])/"

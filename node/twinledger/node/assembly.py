@@ -1,7 +1,7 @@
 """Step 2 of a node's start: builds the working parts and routes the events between them.
 
 No part knows the parts above it. A part that must notify one takes a callback in its constructor,
-and every callback leads to a method of `Parts`. Those methods show what each event sets off.
+and every callback leads to a method of `Components`. Those methods show what each event sets off.
 """
 
 import logging
@@ -28,13 +28,13 @@ from twinledger.node.certifying.restoring import note_changes, opening_height, r
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.monitoring.clock_watch import ClockWatch
-from twinledger.node.monitoring.duties import Duties
+from twinledger.node.monitoring.drain import Drain
 from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
 from twinledger.node.monitoring.monitors import DiskWatch, Monitors
 from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
@@ -86,7 +86,7 @@ class Threads:
             pool.shutdown()
 
 
-class Parts:
+class Components:
     """The working parts of a node. Nothing runs until `running.RunningNode` starts their tasks."""
 
     def __init__(self, resources: Resources, protocol_versions: Collection[int]) -> None:
@@ -97,7 +97,7 @@ class Parts:
         chain, folder = resources.stores.chain, resources.folder
         parent = Parent.of(chain.header(chain.applied_height or 0))
         self.threads = threads = Threads()
-        self.feed: Feed[Any] = Feed(parent.height)
+        self.notifier: CommitNotifier[Any] = CommitNotifier(parent.height)
         self.readers = ReaderThreads(threads.reads)
         self.watchers = Watchers()
 
@@ -119,7 +119,7 @@ class Parts:
         self.reconfigurer = Reconfigurer(
             check=ConfigurationCheck(chain, folder.chain_id),
             replica=replica,
-            certified_height=lambda: self.feed.certified_height,
+            certified_height=lambda: self.notifier.certified_height,
             call_for_another=self.monitors.leader.call,
         )
         self.archive = Archive(resources.configuration.storage.archive)
@@ -135,7 +135,7 @@ class Parts:
         """Notifies the parts of a block that was executed and stored."""
         height = execution.header.height
         await self.submission.executed(execution)
-        self.feed.advance(height)
+        self.notifier.advance(height)
         self.watchers.executed(height, [update.twin_id for update in execution.updates])
         self.heads.executed(execution)
         self.monitors.leader.executed(execution)
@@ -177,7 +177,7 @@ class Parts:
         return LedgerError(Code.STOPPING) if self.stopping else self.monitors.refusal()
 
     def _certified_height(self) -> int:
-        return max(self.feed.certified_height, 0)
+        return max(self.notifier.certified_height, 0)
 
     # Construction.
 
@@ -229,16 +229,16 @@ class Parts:
             network=HeadNetwork(
                 transport=transport, queries=queries, leader=lambda: self.replica.core.leader
             ),
-            feed=self.feed,
+            notifier=self.notifier,
             sign_again_s=resources.configuration.heads.sign_again_s,
             set_number=load_consortium(stores.chain).set_number,
             diverged=DivergenceFinder(keeper.own, stores.chain, queries).examine,
         )
         opening = opening_height(stores.chain, epoch_of(keeper.own.origin))
         if heads.certificate is not None:
-            self.feed.certify(heads.certificate.checkpoint.height)
+            self.notifier.certify(heads.certificate.checkpoint.height)
         elif opening is not None:
-            self.feed.certify(opening - 1)  # by the witnesses of the previous epoch
+            self.notifier.certify(opening - 1)  # by the witnesses of the previous epoch
         return heads
 
     def _build_screening(self) -> Screening:
@@ -246,7 +246,7 @@ class Parts:
             chain=self._resources.stores.chain,
             pool=self.pool,
             preparation=self.preparation,
-            feed=self.feed,
+            notifier=self.notifier,
             replica=self.replica,
             reads=self.reads,
         )
@@ -256,7 +256,7 @@ class Parts:
             pool=self.pool,
             replica=self.replica,
             limits=self._resources.limits,
-            feed=self.feed,
+            notifier=self.notifier,
             screening=self.screening,
             recheck_refused=self._leader_refused,
         )
@@ -266,7 +266,7 @@ class Parts:
             chain=self._resources.stores.chain,
             pool=self.pool,
             preparation=self.preparation,
-            feed=self.feed,
+            notifier=self.notifier,
             proposer=self.proposer,
             screening=self.screening,
             limits=self._resources.limits,
@@ -295,12 +295,12 @@ class Parts:
         return Monitors(
             disk=DiskWatch(folder.disk, replica),
             clocks=ClockWatch(replica.clock),
-            duties=Duties(folder.node_id, replica, self.pool, self.feed),
+            drain=Drain(folder.node_id, replica, self.pool, self.notifier),
             leader=LeaderWatch(
                 node_id=folder.node_id,
                 replica=replica,
                 pool=self.pool,
-                feed=self.feed,
+                notifier=self.notifier,
                 alarm=OrderAlarm(within_s),
                 clock=ClockAlarm(int(within_s * 1_000_000)),
             ),
@@ -320,7 +320,7 @@ class Parts:
             chain_id=resources.folder.chain_id,
             member=resources.member,
             store=resources.configuration.content_store(resources.folder.chain_id),
-            feed=self.feed,
+            notifier=self.notifier,
             reads=self.reads,
             clock=self.replica.clock,
             threads=ReaderThreads(self.threads.content),

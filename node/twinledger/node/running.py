@@ -15,7 +15,7 @@ from twinledger.credentials.key_files import AskPassphrase, passphrase_of_enviro
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.assembly import Parts
+from twinledger.node.assembly import Components
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import KeysLeft
 from twinledger.node.resources import Resources
@@ -36,7 +36,7 @@ class RunningNode:
     """A running node."""
 
     resources: Resources
-    parts: Parts
+    components: Components
     ports: Ports
     _keys_replaced: asyncio.Event = field(default_factory=asyncio.Event)
     _keys_left: KeysLeft = field(init=False)
@@ -67,15 +67,15 @@ class RunningNode:
         """
         resources = Resources.open(folder, configuration, ask_passphrase, peer_profile)
         try:
-            parts = Parts(resources, protocol_versions)
-            ports = Ports(resources, parts)
-            node = cls(resources, parts, ports)
+            components = Components(resources, protocol_versions)
+            ports = Ports(resources, components)
+            node = cls(resources, components, ports)
             resources.records.listen(node._records_changed)
             await node.ports.open()
         except BaseException:
             resources.stores.close()
             raise
-        logger.info("the node is up", extra={"height": parts.feed.height, "form": FORM})
+        logger.info("the node is up", extra={"height": components.notifier.height, "form": FORM})
         if configuration.transport.insecure:
             logger.warning(
                 "insecure transport: connections are neither encrypted nor authenticated"
@@ -91,26 +91,27 @@ class RunningNode:
         Returns:
             Whether the node must be started again from the same folder.
         """
-        parts = self.parts
+        components = self.components
         async with asyncio.TaskGroup() as group:
             tasks = [
-                group.create_task(parts.replica.run(), name="replica"),
+                group.create_task(components.replica.run(), name="replica"),
                 group.create_task(
-                    parts.applier.run(parts.replica.committed, self._executed), name="applier"
+                    components.applier.run(components.replica.committed, self._executed),
+                    name="applier",
                 ),
-                group.create_task(parts.proposer.run(), name="forwarder"),
-                group.create_task(parts.replica.transport.run(), name="transport"),
-                group.create_task(parts.heads.run(), name="heads"),
-                group.create_task(parts.monitors.leader.run(), name="leader watch"),
+                group.create_task(components.proposer.run(), name="forwarder"),
+                group.create_task(components.replica.transport.run(), name="transport"),
+                group.create_task(components.heads.run(), name="heads"),
+                group.create_task(components.monitors.leader.run(), name="leader watch"),
                 group.create_task(self._keep_house(), name="housekeeping"),
                 group.create_task(self._follow_transport_keys(), name="transport keys"),
-                group.create_task(parts.snapshot_taker.run(), name="snapshots"),
-                group.create_task(parts.snapshot_fetcher.run(), name="snapshot fetching"),
-                group.create_task(parts.transfers.run(), name="content"),
+                group.create_task(components.snapshot_taker.run(), name="snapshots"),
+                group.create_task(components.snapshot_fetcher.run(), name="snapshot fetching"),
+                group.create_task(components.transfers.run(), name="content"),
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),
             ]
-            switched = parts.snapshot_fetcher.switched
+            switched = components.snapshot_fetcher.switched
             await _first_of(stop, switched, self._epoch_opened, self._keys_replaced)
             rebuild = switched.is_set() or self._epoch_opened.is_set()
             if not rebuild:
@@ -121,36 +122,36 @@ class RunningNode:
 
     async def close(self) -> None:
         """Closes the ports, the threads and the stores, in this order."""
-        self.parts.feed.close()
-        self.parts.watchers.close()
+        self.components.notifier.close()
+        self.components.watchers.close()
         await self.ports.close()
-        self.parts.threads.shutdown()
-        self.parts.heads.save()
+        self.components.threads.shutdown()
+        self.components.heads.save()
         self.resources.stores.close()
 
     async def _leave(self) -> None:
         """Stops accepting transactions and hands over leadership, so nobody waits for a timeout."""
         logger.info("the node is stopping")
-        self.parts.stopping = True
+        self.components.stopping = True
         self.ports.health.leave()
-        if self.parts.replica.leads:
-            await self.parts.replica.hand_over()
+        if self.components.replica.leads:
+            await self.components.replica.hand_over()
 
     async def _keep_house(self) -> None:
-        parts, memory = self.parts, self.resources.memory
+        components, memory = self.components, self.resources.memory
         for beat in itertools.count():
-            parts.monitors.look(self.resources.records, parts.replica.clock.now_us())
+            components.monitors.look(self.resources.records, components.replica.clock.now_us())
             self.ports.health.look()
-            parts.replica.note_acknowledged(memory)
-            parts.reconfigurer.step()
+            components.replica.note_acknowledged(memory)
+            components.reconfigurer.step()
             self._look_for_keys()
-            if beat % _SAVE_MEMORY_EVERY == 0 and not parts.monitors.disk.low:
+            if beat % _SAVE_MEMORY_EVERY == 0 and not components.monitors.disk.low:
                 try:
                     memory.save()
                 except OutOfFiles as failure:  # the next save catches up
                     logger.warning("cannot save peer state", extra={"reason": failure.sentence})
             # Nothing else wakes the proposer after a refused proposal or a lost forward.
-            self.parts.proposer.wake()
+            self.components.proposer.wake()
             await asyncio.sleep(_HOUSEKEEPING_S)
 
     def _look_for_keys(self) -> None:
@@ -167,13 +168,13 @@ class RunningNode:
         except LedgerError as error:
             logger.warning("a key is unusable", extra={"reason": error.summary})
             return
-        if available and self.parts.feed.certified_height >= self._keys_left.height:
-            logger.info("switching to new keys", extra={"height": self.parts.feed.height})
+        if available and self.components.notifier.certified_height >= self._keys_left.height:
+            logger.info("switching to new keys", extra={"height": self.components.notifier.height})
             self._keys_replaced.set()
 
     def _records_changed(self) -> None:
         self._records_were_changed.set()
-        self.parts.diallings_changed()
+        self.components.diallings_changed()
 
     async def _follow_transport_keys(self) -> None:
         """Keeps the transport keys in use up to date with the key folder and the node records."""
@@ -186,7 +187,7 @@ class RunningNode:
             try:
                 if await self.resources.held.look():
                     changed = True
-                    self.parts.diallings_changed()
+                    self.components.diallings_changed()
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": error.summary})
             # Only after reading the keys, or the ports would need a second new server for them.
@@ -208,7 +209,7 @@ class RunningNode:
             # It goes on running, so that its clients still get the answers that they await.
             removed = LedgerError(Code.NODE_REMOVED, previous.node_id)
             logger.warning(removed.summary, extra={"next_step": removed.next_step})
-        await self.parts.executed(execution)
+        await self.components.executed(execution)
         self.ports.executed(execution.writes)
 
 

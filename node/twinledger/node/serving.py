@@ -12,10 +12,10 @@ from twinledger.consortium.identities import identities_at
 from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.consortium.storing import find_endorsement, removed_members
 from twinledger.ledger.errors import LedgerError, summary_of
-from twinledger.node.assembly import Parts
+from twinledger.node.assembly import Components
+from twinledger.node.calls.admission_control import MAX_OPEN_CALLS, AdmissionControl
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
-from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
 from twinledger.node.calls.methods import TRANSACTIONS, Service
 from twinledger.node.clock import Clock
 from twinledger.node.listening.connections import ConnectionWatch, Port
@@ -59,9 +59,9 @@ _TRY_AGAIN_S: Final = 5.0
 logger = logging.getLogger(__name__)
 
 
-def _client_intake(authenticator: Authenticator) -> Intake:
+def _client_admission(authenticator: Authenticator) -> AdmissionControl:
     """Returns an intake that shares the port between members' admins and other identities."""
-    return Intake(
+    return AdmissionControl(
         TRANSACTIONS,
         bytes_each=_REQUEST_BYTES_EACH,
         bytes_all=_CLIENT_REQUEST_BYTES,
@@ -69,9 +69,9 @@ def _client_intake(authenticator: Authenticator) -> Intake:
     )
 
 
-def _health_intake() -> Intake:
+def _health_admission() -> AdmissionControl:
     """Returns a separate intake for unauthenticated calls, so they cannot crowd out others."""
-    return Intake(
+    return AdmissionControl(
         TRANSACTIONS,
         bytes_each=8 * TRANSACTIONS,
         bytes_all=128 * TRANSACTIONS,
@@ -82,9 +82,9 @@ def _health_intake() -> Intake:
     )
 
 
-def _peer_intake() -> Intake:
+def _peer_admission() -> AdmissionControl:
     """Returns an intake that gives every peer a share that no other peer can use."""
-    return Intake(
+    return AdmissionControl(
         ENTRIES,
         bytes_each=_REQUEST_BYTES_EACH,
         bytes_all=_CERTIFICATES * _REQUEST_BYTES_EACH,
@@ -97,7 +97,7 @@ def _peer_intake() -> Intake:
 class Ports:
     """The two gRPC ports of a node. They listen from `open` until `close`."""
 
-    def __init__(self, resources: Resources, parts: Parts) -> None:
+    def __init__(self, resources: Resources, components: Components) -> None:
         """Registers every service. No port is open yet."""
         self._resources = resources
         addresses = resources.configuration.listen
@@ -107,28 +107,32 @@ class Ports:
             "peers", addresses.peer, shares.peers, shares.address_percent, for_nodes=True
         )
         self.connections = ConnectionWatch((for_clients, for_peers), resources.records.note_flood)
-        self.authenticator = _authenticator(resources, parts.replica.clock)
-        self._intake = _client_intake(self.authenticator)
+        self.authenticator = _authenticator(resources, components.replica.clock)
+        self._admission = _client_admission(self.authenticator)
 
-        services = _client_services(resources, parts, self.connections)
+        services = _client_services(resources, components, self.connections)
         protos = [service.DESCRIPTOR for service in services]
         protos += ReflectionService.DESCRIPTOR, HealthService.DESCRIPTOR
         names = [proto.full_name for proto in protos]
-        self.health = HealthService(frozenset(["", *names]), parts.monitors.refusal)
-        self._clients = self._client_port(for_clients, [*services, ReflectionService(names)], parts)
-        self._peers = self._peer_port(for_peers, parts)
+        self.health = HealthService(frozenset(["", *names]), components.monitors.refusal)
+        self._clients = self._client_port(
+            for_clients, [*services, ReflectionService(names)], components
+        )
+        self._peers = self._peer_port(for_peers, components)
         self._credentials_changed = asyncio.Event()
 
-    def _client_port(self, port: Port, services: list[Service], parts: Parts) -> ServedPort:
+    def _client_port(
+        self, port: Port, services: list[Service], components: Components
+    ) -> ServedPort:
         identities = Admission(
-            intake=self._intake,
+            control=self._admission,
             authenticator=self.authenticator,
-            readers=parts.readers,
+            readers=components.readers,
             expect_bytes=self.connections.expect_bytes,
             on_refusal=None,
         )
         anyone = Admission(
-            intake=_health_intake(),
+            control=_health_admission(),
             authenticator=None,
             readers=None,
             expect_bytes=None,
@@ -146,18 +150,18 @@ class Ports:
         address = self._resources.configuration.listen.client
         return ServedPort(port, address, server, self._client_tls, _CLIENT_GRACE_S)
 
-    def _peer_port(self, port: Port, parts: Parts) -> ServedPort:
-        service = _peer_service(self._resources, parts)
+    def _peer_port(self, port: Port, components: Components) -> ServedPort:
+        service = _peer_service(self._resources, components)
         peers = Admission(
-            intake=_peer_intake(),
+            control=_peer_admission(),
             authenticator=None,
             readers=None,
             expect_bytes=self.connections.expect_bytes,
             on_refusal=service.refused,
         )
         # An intake of their own, so that transfers never take the room of a peer's votes.
-        holders = replace(peers, intake=_peer_intake())
-        content = HolderService(self._resources, parts.holdings, parts.transfers)
+        holders = replace(peers, control=_peer_admission())
+        content = HolderService(self._resources, components.holdings, components.transfers)
         server = partial(
             new_server,
             message_bytes=ENTRIES,
@@ -215,11 +219,11 @@ class Ports:
     def executed(self, written: Collection[bytes]) -> None:
         """Closes the open calls of identities whose rights a block has removed."""
         for identity in identities_at(written):
-            self._intake.recheck(identity)
+            self._admission.recheck(identity)
         for member in removed_members(written):
-            for caller in self._intake.callers:
+            for caller in self._admission.callers:
                 if str(caller).startswith(f"{member}/"):
-                    self._intake.recheck(caller)
+                    self._admission.recheck(caller)
 
     async def close(self) -> None:
         """Closes both ports, after a short grace period for the calls of clients."""
@@ -239,7 +243,7 @@ def _authenticator(resources: Resources, clock: Clock) -> Authenticator:
 
 
 def _client_services(
-    resources: Resources, parts: Parts, connections: ConnectionWatch
+    resources: Resources, components: Components, connections: ConnectionWatch
 ) -> list[Service]:
     chain, folder = resources.stores.chain, resources.folder
     chain_id = folder.chain_id
@@ -248,51 +252,53 @@ def _client_services(
     )
     return [
         LedgerService(
-            submission=parts.submission,
-            feed=parts.feed,
+            submission=components.submission,
+            notifier=components.notifier,
             chain=chain,
             chain_id=chain_id,
-            reads=parts.reads,
-            heads=parts.heads,
-            proving=Proving(chain, parts.heads, paths),
-            readers=parts.readers,
+            reads=components.reads,
+            heads=components.heads,
+            proving=Proving(chain, components.heads, paths),
+            readers=components.readers,
         ),
-        TwinService(chain, Updates(chain), parts.feed, parts.watchers, parts.readers),
-        ContentService(parts.holdings, parts.transfers),
+        TwinService(
+            chain, Updates(chain), components.notifier, components.watchers, components.readers
+        ),
+        ContentService(components.holdings, components.transfers),
         ConsortiumService(chain, chain_id),
         MirrorService(
             member=resources.member,
             chain=chain,
-            feed=parts.feed,
-            heads=parts.heads,
+            notifier=components.notifier,
+            heads=components.heads,
             log_key=resources.keys.log,
-            archive=parts.archive,
-            readers=parts.readers,
+            archive=components.archive,
+            readers=components.readers,
         ),
         OperatorService(
             resources=resources,
-            replica=parts.replica,
-            pool=parts.pool,
-            feed=parts.feed,
-            monitors=parts.monitors,
+            replica=components.replica,
+            pool=components.pool,
+            notifier=components.notifier,
+            monitors=components.monitors,
             connections=connections,
-            heads=parts.heads,
-            archive=parts.archive,
-            content=parts.holdings.alarms,
+            heads=components.heads,
+            archive=components.archive,
+            content=components.holdings.alarms,
             backups=BackupSender(resources.stores, folder.snapshots, folder.genesis),
             started_s=time.monotonic(),
         ),
     ]
 
 
-def _peer_service(resources: Resources, parts: Parts) -> PeerService:
+def _peer_service(resources: Resources, components: Components) -> PeerService:
     return PeerService(
         resources=resources,
-        replica=parts.replica,
-        submission=parts.submission,
-        heads=parts.heads,
+        replica=components.replica,
+        submission=components.submission,
+        heads=components.heads,
         proofs=PeerProofs(resources.stores.chain, resources.stores.heads),
-        called=parts.monitors.leader.received,
-        thread=parts.threads.peers,
-        readers=parts.readers,
+        called=components.monitors.leader.received,
+        thread=components.threads.peers,
+        readers=components.readers,
     )

@@ -10,7 +10,7 @@ from sqlalchemy import select
 from twinledger.ledger.errors import invariant
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import Database, is_sqlite
-from twinledger.mirror.graphs import maps, questions
+from twinledger.mirror.graphs import maps, queries
 from twinledger.mirror.graphs.answers import TWINS_MAX, Cut, Graph, Question, Scope
 from twinledger.mirror.reading.view import View
 
@@ -40,7 +40,7 @@ def measure(setting: Setting) -> Iterator[Figure]:
 
 
 def _ask(question: Question, start: str, reached: list[int], view: View) -> Graph:
-    graph = questions.answer(view, question, start, _SCOPE)
+    graph = queries.answer(view, question, start, _SCOPE)
     invariant(graph.cut in (None, Cut.STEPS), f"the answer was cut by its {graph.cut}")
     reached.append(len(graph.twins))
     return graph

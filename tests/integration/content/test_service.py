@@ -134,7 +134,7 @@ def test_nothing_is_stored_for_another_header_or_for_more_copies_than_holders(no
     other = replace(version, header=Header.describe([]).encode())
     assert refusal(lambda: other.stage([])) == "CONTENT_MISMATCH"
     assert refusal(lambda: version.stage([], copies=2)) == "BAD_REQUEST"
-    assert node.node.parts.holdings.store.find(version.staged.reference) is None
+    assert node.node.components.holdings.store.find(version.staged.reference) is None
     assert list(version.store().read()) == [version.header]
 
 

@@ -64,20 +64,20 @@ class Honest:
     @property
     def height(self) -> int:
         """The last executed height."""
-        return self.node.parts.feed.height
+        return self.node.components.notifier.height
 
     @property
     def log_height(self) -> int:
-        return int(self.node.parts.replica.core.last_index)
+        return int(self.node.components.replica.core.last_index)
 
     @property
     def leader(self) -> NodeId | None:
         """The leader that it follows."""
-        return self.node.parts.replica.core.leader
+        return self.node.components.replica.core.leader
 
     @property
     def certificate(self) -> Certificate | None:
-        return self.node.parts.heads.certificate
+        return self.node.components.heads.certificate
 
     @property
     def certified_size(self) -> int:
@@ -87,17 +87,17 @@ class Honest:
     @property
     def accused(self) -> set[str]:
         """The witnesses that this node has evidence against."""
-        all_evidence = self.node.parts.heads.keeper.suspicions.evidence.values()
+        all_evidence = self.node.components.heads.keeper.suspicions.evidence.values()
         return {evidence.witness for evidence in all_evidence}
 
     @property
     def suspects(self) -> list[str]:
         """The witnesses that signed a different history than this node's, and are not convicted."""
-        return list(self.node.parts.heads.keeper.suspicions.suspect_names)
+        return list(self.node.components.heads.keeper.suspicions.suspect_names)
 
     def head(self, size: int) -> Checkpoint:
         """Returns its head at a size that it has executed."""
-        return self.node.parts.heads.keeper.own.head(size)
+        return self.node.components.heads.keeper.own.head(size)
 
     def outcomes(self, height: int) -> list[str]:
         """Returns the outcome of each transaction of a block: COMMITTED, or the error code."""
@@ -220,7 +220,7 @@ class Consortium:
 
     def witnesses_of(self, member: str) -> Sequence[str]:
         """Returns the names of the witnesses that an honest node currently counts."""
-        current = self.honest[member].node.parts.heads.keeper.gathering.witnesses
+        current = self.honest[member].node.components.heads.keeper.gathering.witnesses
         return [witness.name for witness in current.witnesses]
 
 

@@ -80,5 +80,5 @@ def test_whatever_a_member_answers_the_others_go_on_and_name_it(
 
 def named_by(honest: Honest) -> bool:
     """Returns whether a node warns its operator of the hostile member."""
-    peer = honest.node.parts.replica.transport.peers[node_id_of(HOSTILE)]
+    peer = honest.node.components.replica.transport.peers[node_id_of(HOSTILE)]
     return any(node_id_of(HOSTILE) in warning for warning in peer.warnings)

@@ -33,7 +33,7 @@ def test_pruning_waits_for_a_confirmation_and_the_status_says_so(
         await runner.start()
         try:
             stores, admin = runner.live.resources.stores, Identity(ADMIN.identity, ADMIN.key)
-            await eventually(lambda: bool(runner.live.parts.archive.warnings()))
+            await eventually(lambda: bool(runner.live.components.archive.warnings()))
             async with connect(profile=Profile.of_genesis(made.genesis), identity=admin) as ledger:
                 status = await ledger.node("utility-1").status()
                 assert any("waits for the archive utility/admin" in w for w in status.warnings)

@@ -27,11 +27,11 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.clock import machine_us
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.replica import Replica
-from twinledger.node.ordering.turns import Account
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.transport import Transport
 from twinledger.simulation.process import SimulatedSignatures
@@ -61,7 +61,7 @@ class Led:
             signatures=SimulatedSignatures(ME),
         )
         self.pool = Pool(max_transactions=100, max_bytes=10_000)
-        self.feed = Feed[Any](height=0)
+        self.notifier = CommitNotifier[Any](height=0)
         transport = Transport(peer_callbacks())
         self.replica = Replica(
             core=self.core,
@@ -76,7 +76,7 @@ class Led:
             pool=self.pool,
             replica=self.replica,
             limits=Limits,
-            feed=self.feed,
+            notifier=self.notifier,
             screening=Mock(holds_pool=False),
             recheck_refused=settle_nothing,
         )
@@ -131,5 +131,5 @@ class Led:
         """Have a block executed, which settles transactions."""
         for transaction_id in settled:
             self.pool.remove(transaction_id)
-        self.feed.advance(height)
+        self.notifier.advance(height)
         self.proposer.wake()

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
 
-from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.calls.readers import THREADS, ReaderThreads
 
 

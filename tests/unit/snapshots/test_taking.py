@@ -19,7 +19,7 @@ from tests.unit.snapshots.test_backing_up import backing_up
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.ledger_service import LedgerService
@@ -378,10 +378,10 @@ def test_a_node_that_is_shut_out_gets_no_more_of_a_snapshot(grown: Grown) -> Non
 
 
 def _streams(chain: Chain) -> dict[str, Callable[[], Any]]:
-    feed: Feed[Any] = Feed(chain.height)
+    notifier: CommitNotifier[Any] = CommitNotifier(chain.height)
     unused: dict[str, Any] = dict.fromkeys(("submission", "reads", "heads", "proving"))
     store, readers = chain.stores.chain, new_readers()
-    service = LedgerService(feed=feed, chain=store, chain_id=b"", readers=readers, **unused)
+    service = LedgerService(notifier=notifier, chain=store, chain_id=b"", readers=readers, **unused)
     newest = chain.folder.snapshots.newest()
     assert newest is not None
     peers = _peer_service(chain)

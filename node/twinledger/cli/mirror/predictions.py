@@ -18,7 +18,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.ledger.untrusted import printable
-from twinledger.mirror.predictions import questions
+from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import Scorecard
 
 
@@ -43,7 +43,7 @@ def prediction() -> None:
 def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     """Lists the twins that hold predictions about a twin."""
     with mirror_answers(connection, files) as ask:
-        answer = ask(questions.predictors, twin_id)
+        answer = ask(queries.predictors, twin_id)
     print_answer(
         answer, "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
     )
@@ -53,8 +53,8 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
 @click.argument("predictor")
 @click.option(
     "--limit",
-    type=click.IntRange(1, questions.PREDICTIONS_MAX),
-    default=questions.PREDICTIONS_MAX,
+    type=click.IntRange(1, queries.PREDICTIONS_MAX),
+    default=queries.PREDICTIONS_MAX,
     show_default=True,
     metavar="N",
     help="Score only so many of the newest predictions.",
@@ -66,7 +66,7 @@ def score(predictor: str, limit: int, connection: Connection, files: Files) -> N
     Only outcomes that reached the ledger after their prediction count; the others are hindsight.
     """
     with mirror_answers(connection, files) as ask:
-        card = ask(questions.score, predictor, limit=limit)
+        card = ask(queries.score, predictor, limit=limit)
     if wants_json():
         print_json(card)
         return

@@ -1,4 +1,4 @@
-"""The questions of the two repositories. Each takes the visitor's view, and returns JSON."""
+"""The queries of the two repositories. Each takes the principal's view, and returns JSON."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -195,8 +195,8 @@ def submodel(view: View, address: Address, form: Form, path: str | None = None) 
 
 def element_page(view: View, address: Address, form: Form, window: Window) -> Json:
     """Returns a page of the elements directly below a submodel."""
-    question = ("elements", address.submodel_id, form)
-    paging = Paging.resume(view, window.cursor, question, int)
+    query = ("elements", address.submodel_id, form)
+    paging = Paging.resume(view, window.cursor, query, int)
     root = _submodel(paging.view, address)
     if form.content is Content.PATH:
         paths, last = _slice(form.write(root), paging, window.limit)

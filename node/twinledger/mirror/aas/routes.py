@@ -1,4 +1,4 @@
-"""Reads the address and the parameters of a request, and asks the question that they mean.
+"""Reads the address and the parameters of a request, and asks the query that they mean.
 
 The API has some sixty addresses that differ only in their beginning and their end. So one route
 takes them all, and `_question` is their table.
@@ -20,9 +20,9 @@ from twinledger.mirror.aas import repository
 from twinledger.mirror.aas.forms import Content, Form
 from twinledger.mirror.aas.identifiers import Json, decoded
 from twinledger.mirror.aas.repository import Address, Window
-from twinledger.mirror.api.answering import JSON
-from twinledger.mirror.api.asking import Asking
 from twinledger.mirror.api.contents import get_file
+from twinledger.mirror.api.dependencies import ApiRequest
+from twinledger.mirror.api.responses import JSON
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.settings import AAS_PREFIX
 
@@ -36,7 +36,7 @@ PROFILES: Final = [
 
 _NO_ADDRESS: Final = "docs/aas.md lists the addresses of AAS"
 
-_Question = Callable[[View], Any]
+_Query = Callable[[View], Any]
 
 
 class _Parameters:
@@ -92,7 +92,7 @@ class _Parameters:
         return text
 
     def refuse_others(self) -> None:
-        """Raises for a misspelt parameter: the answer would be to another question."""
+        """Raises for a misspelt parameter: the answer would be to another query."""
         for name in self._given.keys() - self._known:
             detail = (
                 f"no parameter {excerpt(name)} here; there is {', '.join(self._known) or 'none'}"
@@ -105,19 +105,19 @@ async def get_aas(request: Request, address: str) -> Response:
     """Answers a request to the AAS repository or the submodel repository."""
     steps = address.removesuffix("/").split("/")
     content = Content(steps.pop()) if steps[-1] and steps[-1] in [*Content] else Content.NORMAL
-    asker, parameters = Asking(request), _Parameters(request)
-    question = _question(steps, content, parameters)
+    asker, parameters = ApiRequest(request), _Parameters(request)
+    query = _query(steps, content, parameters)
     parameters.refuse_others()
-    if isinstance(question, partial) and question.func is repository.file_at:
-        return await get_file(asker, *await asker.ask(question))
+    if isinstance(query, partial) and query.func is repository.file_at:
+        return await get_file(asker, *await asker.ask(query))
 
     def answer(view: View) -> str:
-        return json.dumps(question(view), allow_nan=False, separators=(",", ":")) + "\n"
+        return json.dumps(query(view), allow_nan=False, separators=(",", ":")) + "\n"
 
     return Response(await asker.ask(answer), media_type=JSON)
 
 
-def _question(steps: list[str], content: Content, given: _Parameters) -> _Question:
+def _query(steps: list[str], content: Content, given: _Parameters) -> _Query:
     match steps, content:
         case ["shells", *rest], _:
             return _of_shells(rest, content, given)
@@ -140,7 +140,7 @@ def _question(steps: list[str], content: Content, given: _Parameters) -> _Questi
     raise LedgerError(Code.URL_NOT_FOUND, _NO_ADDRESS)
 
 
-def _of_shells(steps: list[str], content: Content, given: _Parameters) -> _Question:
+def _of_shells(steps: list[str], content: Content, given: _Parameters) -> _Query:
     match steps, content:
         case [], Content.NORMAL | Content.REFERENCE:
             search = given.window(), given.text("idShort"), given.assets()
@@ -161,7 +161,7 @@ def _of_shells(steps: list[str], content: Content, given: _Parameters) -> _Quest
 
 def _of_submodel(
     address: Address, steps: list[str], content: Content, given: _Parameters
-) -> _Question:
+) -> _Query:
     match steps:
         case []:
             return partial(repository.submodel, address=address, form=given.form(content))

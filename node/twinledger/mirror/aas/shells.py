@@ -1,7 +1,7 @@
 """Turns a twin into a shell and its submodels.
 
 Which submodels a twin has follows from its model alone. So listing shells reads no values, and
-says nothing about the parts that the visitor may not read.
+says nothing about the parts that the principal may not read.
 """
 
 from collections import defaultdict
@@ -69,7 +69,7 @@ class Outline(NamedTuple):
 
 
 class Shells:
-    """Makes the shells and submodels of one question."""
+    """Makes the shells and submodels of one query."""
 
     def __init__(self, view: View) -> None:
         self.ids = Identifiers(view.scalar(select(schema.mirror.c.chain_id)))

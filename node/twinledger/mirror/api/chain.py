@@ -8,9 +8,9 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Response
 
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.mirror.api.answering import ProofOptions, describe, json_answer, json_text
-from twinledger.mirror.api.asking import Asker, At
+from twinledger.mirror.api.dependencies import Asker, At
 from twinledger.mirror.api.exporting import ListOptions
+from twinledger.mirror.api.responses import ProofOptions, describe, json_answer, json_text
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.following.progress import Phase
 from twinledger.mirror.proofs import proving

@@ -13,8 +13,8 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.mirror.api.answering import ProofOptions, describe, page_answer
-from twinledger.mirror.api.asking import After, Asker, Limit
+from twinledger.mirror.api.dependencies import After, Asker, Limit
+from twinledger.mirror.api.responses import ProofOptions, describe, page_answer
 from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
@@ -26,11 +26,11 @@ router: Final = APIRouter(tags=["Consortium"])
 
 
 async def _record(
-    asker: Asker, options: ProofOptions, key: bytes, question: Callable[[View], Any]
+    asker: Asker, options: ProofOptions, key: bytes, query: Callable[[View], Any]
 ) -> Response:
     if not options.wanted:
-        return await options.proven(await asker.ask(question), key.decode(), None)
-    content, proof = await proving.prove_record(asker.mirror, asker.identity, key, question)
+        return await options.proven(await asker.ask(query), key.decode(), None)
+    content, proof = await proving.prove_record(asker.mirror, asker.identity, key, query)
     return await options.proven(content, key.decode(), proof)
 
 

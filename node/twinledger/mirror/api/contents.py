@@ -21,9 +21,9 @@ from twinledger.client.records.content import HolderStatus
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.content.reference import FILE, content_path
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import BYTES, describe, json_answer
-from twinledger.mirror.api.asking import Asker, TwinId
+from twinledger.mirror.api.dependencies import Asker, TwinId
 from twinledger.mirror.api.exporting import InTurn
+from twinledger.mirror.api.responses import BYTES, describe, json_answer
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.web.errors import body_of

@@ -12,7 +12,7 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD
 from twinledger.ledger.transaction import TransactionId
-from twinledger.mirror.api.answering import JSON
+from twinledger.mirror.api.responses import JSON
 from twinledger.mirror.api.schemas import DEFINITIONS, schema_of
 from twinledger.mirror.reading.answers import Bucket, Chart, ListedTwin, Sample, Value
 from twinledger.mirror.web.errors import ErrorBody, body_of

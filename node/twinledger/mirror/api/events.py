@@ -27,9 +27,9 @@ from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.api.answering import json_text
-from twinledger.mirror.api.asking import Asker, Asking
+from twinledger.mirror.api.dependencies import ApiRequest, Asker
 from twinledger.mirror.api.exporting import InTurn
+from twinledger.mirror.api.responses import json_text
 from twinledger.mirror.api.schemas import schema_of
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.view import View
@@ -125,7 +125,7 @@ async def stream_updates(
 class _Stream:
     """One client's stream."""
 
-    asking: Asking
+    api_request: ApiRequest
     twin_ids: Sequence[str]
     prefix: str
 
@@ -163,11 +163,11 @@ class _Stream:
     async def _wait_beyond(self, height: int, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                await self.asking.mirror.follower.wait_beyond(height)
+                await self.api_request.mirror.follower.wait_beyond(height)
 
     async def _read(self, position: _Position | None) -> _Batch:
-        caught_up = self.asking.mirror.follower.progress.lag == 0
-        return await self.asking.ask(_batch, position, self.twin_ids, self.prefix, caught_up)
+        caught_up = self.api_request.mirror.follower.progress.lag == 0
+        return await self.api_request.ask(_batch, position, self.twin_ids, self.prefix, caught_up)
 
 
 def _batch(

@@ -16,12 +16,12 @@ from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import attachment, json_answer, page_answer, warnings_header
-from twinledger.mirror.api.asking import After, Asking
+from twinledger.mirror.api.dependencies import After, ApiRequest
+from twinledger.mirror.api.responses import attachment, json_answer, page_answer, warnings_header
 from twinledger.mirror.api.tables import Column, Csv, Parquet
 from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.paging import PAGE_MAX
-from twinledger.mirror.reading.turns import Turns
 
 HEIGHT_HEADER: Final = "Twinledger-Height"
 PAGE_DEFAULT: Final = 100
@@ -43,7 +43,7 @@ class InTurn(Response):
     """A long answer that is made only in its turn, and gives the turn back however it ends."""
 
     def __init__(
-        self, turns: Turns, identity: str, begin: Callable[[], Awaitable[Response]]
+        self, turns: ConcurrencyLimiter, identity: str, begin: Callable[[], Awaitable[Response]]
     ) -> None:
         super().__init__()
         self._turns, self._identity, self._begin = turns, identity, begin
@@ -64,10 +64,10 @@ class _ListOptions:
 
     async def answer(
         self,
-        asking: Asking,
+        api_request: ApiRequest,
         stem: str,
         columns: Sequence[Column],
-        question: Callable[..., Page[Any]],
+        query: Callable[..., Page[Any]],
         /,
         *args: Any,
         at: str | None = None,
@@ -79,7 +79,7 @@ class _ListOptions:
             height = None if after else at  # a cursor has its own height
             try:
                 options = {"at": height, "limit": limit, "after": after, **kwargs}
-                return await asking.ask(question, *args, **options)
+                return await api_request.ask(query, *args, **options)
             except LedgerError as error:
                 if error.code is not Code.ANSWER_TOO_LARGE or limit == 1:
                     raise
@@ -87,13 +87,13 @@ class _ListOptions:
 
         if self.form == "json":
             page = await read(self.limit or PAGE_DEFAULT, self.after)
-            return await page_answer(asking.request, page, asking.pinned)
-        return self._export(asking, stem, columns, read)
+            return await page_answer(api_request.request, page, api_request.pinned)
+        return self._export(api_request, stem, columns, read)
 
     def _export(
-        self, asking: Asking, stem: str, columns: Sequence[Column], read: _ReadPage
+        self, api_request: ApiRequest, stem: str, columns: Sequence[Column], read: _ReadPage
     ) -> Response:
-        if asking.request.scope["http_version"] == "1.0":
+        if api_request.request.scope["http_version"] == "1.0":
             detail = "with HTTP/1.0 a file that was cut off looks whole; use 1.1, also in a proxy"
             raise LedgerError(Code.BAD_REQUEST, detail)
 
@@ -102,7 +102,7 @@ class _ListOptions:
             writer = await asyncio.to_thread(_WRITERS[self.form], columns)
             return _File(writer, self._pages(first, read), stem, first)
 
-        return InTurn(asking.mirror.exports, asking.identity, begin)
+        return InTurn(api_request.mirror.exports, api_request.identity, begin)
 
     async def _pages(self, page: Page[Any], read: _ReadPage) -> AsyncIterator[Sequence[Any]]:
         count = 0

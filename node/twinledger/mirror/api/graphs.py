@@ -4,9 +4,9 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.mirror.api.answering import attachment, describe
-from twinledger.mirror.api.asking import FILTERS, At, FilteringAsker, Time
-from twinledger.mirror.graphs import formats, questions
+from twinledger.mirror.api.dependencies import FILTERS, At, FilteringAsker, Time
+from twinledger.mirror.api.responses import attachment, describe
+from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.graphs.answers import (
     NAMES_MAX,
     STEPS_MAX,
@@ -67,9 +67,9 @@ async def ask_graph(
     scope = Scope(tuple(name or ()), steps, limit, time_of("time", time), skip_retired)
 
     def written(view: View) -> tuple[str, bytes]:
-        graph = questions.answer(view, question, twin, scope, target_id=target, backwards=backwards)
+        graph = queries.answer(view, question, twin, scope, target_id=target, backwards=backwards)
         if asker.where != EVERY_TWIN:
-            graph = questions.filtered(view, graph, scope, asker.where)
+            graph = queries.filtered(view, graph, scope, asker.where)
         return graph.file_stem, formats.written(graph, form)
 
     stem, content = await asker.ask(written, at=at)

@@ -4,9 +4,9 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Query, Response
 
-from twinledger.mirror.api.answering import describe, json_answer
-from twinledger.mirror.api.asking import Asker, TwinId
-from twinledger.mirror.predictions import questions
+from twinledger.mirror.api.dependencies import Asker, TwinId
+from twinledger.mirror.api.responses import describe, json_answer
+from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import Predictors, Scorecard
 
 router: Final = APIRouter(tags=["Predictions"])
@@ -17,15 +17,15 @@ _Limit = Annotated[int, Query(ge=1, description="Score only so many of the newes
 @router.get("/twins/{twin}/predictors", **describe(Predictors))
 async def list_predictors(asker: Asker, twin: TwinId) -> Response:
     """Returns the twins that predict this one, and whose predictions you may read."""
-    return await json_answer(await asker.ask(questions.predictors, twin))
+    return await json_answer(await asker.ask(queries.predictors, twin))
 
 
 @router.get("/twins/{twin}/score", **describe(Scorecard))
 async def get_score(
-    asker: Asker, twin: TwinId, limit: _Limit = questions.PREDICTIONS_MAX
+    asker: Asker, twin: TwinId, limit: _Limit = queries.PREDICTIONS_MAX
 ) -> Response:
     """Returns how the predictions that this twin holds compare with what happened.
 
     Only outcomes that reached the ledger after their prediction count.
     """
-    return await json_answer(await asker.ask(questions.score, twin, limit=limit))
+    return await json_answer(await asker.ask(queries.score, twin, limit=limit))

@@ -5,8 +5,8 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Query, Request, Response
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import describe, json_answer, page_answer
-from twinledger.mirror.api.asking import After, Asker, Limit, Since, Until, read_body
+from twinledger.mirror.api.dependencies import After, Asker, Limit, Since, Until, read_body
+from twinledger.mirror.api.responses import describe, json_answer, page_answer
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import time_of

@@ -20,8 +20,7 @@ from twinledger.client.local_time import (
 from twinledger.client.typed_times import hour_bound, relative_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.api.answering import ProofOptions, describe
-from twinledger.mirror.api.asking import (
+from twinledger.mirror.api.dependencies import (
     FILTERS,
     AllColumns,
     Asker,
@@ -33,6 +32,7 @@ from twinledger.mirror.api.asking import (
     ValuePath,
 )
 from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
+from twinledger.mirror.api.responses import ProofOptions, describe
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
@@ -209,17 +209,17 @@ async def get_totals(
     bounds = (each for each in (from_us, to_us) if each % HOUR_US)
     if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
         check_range(from_us, to_us)
-    question = (twin, series, from_us, to_us)
+    query = (twin, series, from_us, to_us)
     if not options.wanted:
         steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
-        result = await asker.ask(totals.of_series, *question, hourly=hourly, steps=steps)
+        result = await asker.ask(totals.of_series, *query, hourly=hourly, steps=steps)
         result = replace(result, warnings=(*warnings, *result.warnings))
         return await options.proven(result, twin, None)
     check_hours(from_us, to_us, zone)
     if every is not None:
         raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
-    proof = await proving.prove_totals(asker.mirror, asker.identity, *question, hourly=hourly)
+    proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)
     periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
     warnings = await asker.ask(totals.warnings, twin, series, combined(periods))

@@ -1,4 +1,4 @@
-"""The route that passes a signed transaction to the node. The mirror holds no visitor's key."""
+"""The route that passes a signed transaction to the node. The mirror holds no principal's key."""
 
 import asyncio
 from collections.abc import Sequence
@@ -30,8 +30,8 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
 from twinledger.mirror.api import write_warnings
-from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
-from twinledger.mirror.api.asking import Asker, read_body
+from twinledger.mirror.api.dependencies import Asker, read_body
+from twinledger.mirror.api.responses import BYTES, JSON, describe, json_answer
 from twinledger.mirror.api.schemas import schema_of
 from twinledger.mirror.reading.mirror import node_calls_per_second
 from twinledger.mirror.web.errors import ErrorBody, body_of, status_of

@@ -9,18 +9,11 @@ from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.answering import (
-    ProofOptions,
-    describe,
-    json_answer,
-    json_text,
-    warnings_header,
-)
-from twinledger.mirror.api.asking import (
+from twinledger.mirror.api.dependencies import (
     FILTERS,
     AllColumns,
+    ApiRequest,
     Asker,
-    Asking,
     At,
     FilteringAsker,
     Time,
@@ -28,13 +21,20 @@ from twinledger.mirror.api.asking import (
     ValuePath,
 )
 from twinledger.mirror.api.exporting import ListOptions
+from twinledger.mirror.api.responses import (
+    ProofOptions,
+    describe,
+    json_answer,
+    json_text,
+    warnings_header,
+)
 from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
-from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
     contents,
     details,
+    facets,
     history,
-    menus,
     path_values,
     twins,
     warnings,
@@ -165,12 +165,14 @@ async def get_value(
         return await json_answer(await _private_value(asker, value))
 
     async def prove() -> Proof:
-        return (await vouching.for_value(asker.mirror, asker.identity, twin, value)).proof
+        return (
+            await response_verification.for_value(asker.mirror, asker.identity, twin, value)
+        ).proof
 
     return await options.answer(value, f"{twin}-{path}", prove)
 
 
-async def _private_value(asker: Asking, record: Content) -> Value:
+async def _private_value(asker: ApiRequest, record: Content) -> Value:
     detail = await contents.open_one(asker.mirror, asker.identity, record)
     if detail.mismatch:  # a `Value` could not say so
         raise LedgerError(Code.MODEL_VIOLATION, f"{record.reference}; it is under contents/")
@@ -198,7 +200,7 @@ async def get_update(
     entry = await asker.ask(history.of_version, twin, version)
 
     async def prove() -> Proof:
-        return (await vouching.for_update(asker.mirror, asker.identity, entry)).proof
+        return (await response_verification.for_update(asker.mirror, asker.identity, entry)).proof
 
     return await options.answer(entry, f"{twin}-version-{version}", prove)
 
@@ -206,7 +208,7 @@ async def get_update(
 @router.get("/quantities", **describe(list[Quantity]), openapi_extra=FILTERS)
 async def list_quantities(asker: FilteringAsker) -> Response:
     """Returns the properties and series that the twins of a filter have, with their units."""
-    quantities = await asker.ask(menus.quantities, asker.where)
+    quantities = await asker.ask(facets.quantities, asker.where)
     notes = await asker.ask(warnings.of_filter, asker.where, is_empty=not quantities)
     response = await json_answer(quantities)
     response.headers.update(warnings_header(notes))
@@ -216,4 +218,4 @@ async def list_quantities(asker: FilteringAsker) -> Response:
 @router.get("/models-in-use", **describe(list[ModelInUse]))
 async def list_models_in_use(asker: Asker) -> Response:
     """Returns the models and free labels that twins have, the most used first."""
-    return await json_answer(await asker.ask(menus.models_in_use))
+    return await json_answer(await asker.ask(facets.models_in_use))

@@ -1,4 +1,4 @@
-"""The warnings for a posted transaction, from what its visitor may read in the mirror."""
+"""The warnings for a posted transaction, from what its principal may read in the mirror."""
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial

@@ -77,7 +77,7 @@ def check(database: Database) -> Report:
     """
     with database.reading(None, any_version=True) as connection, scratch_database() as scratch:
         position, findings = read_position(connection), Findings(scratch)
-        if is_sqlite(connection):  # questions go by the indexes, which nothing else here reads
+        if is_sqlite(connection):  # queries go by the indexes, which nothing else here reads
             for fault in connection.scalars(text("PRAGMA integrity_check(20)")):
                 if fault != "ok":
                     findings.add("(file)", (fault,), "is SQLite's own finding")

@@ -1,6 +1,7 @@
 """The things on pages that can be verified: each with the page's words, and how to prove it.
 
-`proofs/proving` checks a proof from genesis, and `proofs/vouching` holds it against the page.
+`proofs/proving` checks a proof from genesis, and `proofs/response_verification` holds it against
+the page.
 """
 
 import math
@@ -13,7 +14,7 @@ from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
-from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
 from twinledger.mirror.reading.contents import ContentDetail
@@ -68,9 +69,11 @@ def _by(
     return check
 
 
-def _vouched(
+def _verified(
     visit: Visit,
-    vouch: Callable[Concatenate[Mirror, str, Arguments], Awaitable[vouching.Vouched]],
+    vouch: Callable[
+        Concatenate[Mirror, str, Arguments], Awaitable[response_verification.VerifiedResponse]
+    ],
     *args: Arguments.args,
     **kwargs: Arguments.kwargs,
 ) -> Callable[[], Awaitable[Checked]]:
@@ -99,7 +102,7 @@ def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN
     stressed = f"{twin_id}'s {label} as {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
-    check = _vouched(visit, vouching.for_value, twin_id, value, with_author=True)
+    check = _verified(visit, response_verification.for_value, twin_id, value, with_author=True)
     return Claim(subject, f"{twin_id}-{name}", check, stressed, _units([value.unit]))
 
 
@@ -112,13 +115,19 @@ def of_content(visit: Visit, detail: ContentDetail) -> Claim:
     checked = "The content itself. The mirror has checked it against the proof's commitment."
     limits = () if detail.refusal else (checked,)
     stem = f"{record.twin_id}-update-{record.number}"
-    return Claim(subject, stem, _vouched(visit, vouching.for_content, record), stressed, limits)
+    return Claim(
+        subject, stem, _verified(visit, response_verification.for_content, record), stressed, limits
+    )
 
 
 def of_link(visit: Visit, link: Link) -> Claim:
     """Returns the claim that a relationship exists."""
     subject = f"{link.source_id} → {words.relationship(link.name)} → {link.target_id}."
-    return Claim(subject, f"{link.source_id}-{link.name}", _vouched(visit, vouching.for_link, link))
+    return Claim(
+        subject,
+        f"{link.source_id}-{link.name}",
+        _verified(visit, response_verification.for_link, link),
+    )
 
 
 def of_update(visit: Visit, entry: HistoryEntry, subject: str, units_used: Iterable[str]) -> Claim:
@@ -127,18 +136,20 @@ def of_update(visit: Visit, entry: HistoryEntry, subject: str, units_used: Itera
     if entry.update.kind == "update_twin" and any(each.had_value for each in entry.changes):
         limits += ("The values before it, which have their own updates.",)
     stem = f"{entry.update.twin_id}-update-{entry.update.version}"
-    return Claim(subject, stem, _vouched(visit, vouching.for_update, entry), limits=limits)
+    return Claim(
+        subject, stem, _verified(visit, response_verification.for_update, entry), limits=limits
+    )
 
 
 def of_request(visit: Visit, command: Command) -> Claim:
     """Returns the claim that a command was sent."""
     subject = f"The request {command.name} to {command.twin_id}, without its answer."
     stem = f"{command.twin_id}-update-{command.number}"
-    return Claim(subject, stem, _vouched(visit, vouching.for_request, command))
+    return Claim(subject, stem, _verified(visit, response_verification.for_request, command))
 
 
 def of_twin(visit: Visit, twin_id: str) -> Claim:
-    """Returns the claim of all that the visitor may read of a twin now."""
+    """Returns the claim of all that the principal may read of a twin now."""
     return Claim(f"{twin_id} as it is now.", twin_id, _by(visit, proving.prove_twin, twin_id))
 
 

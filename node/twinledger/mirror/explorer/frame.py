@@ -17,7 +17,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.web.errors import status_of
-from twinledger.mirror.web.visitors import login_of
+from twinledger.mirror.web.principals import login_of
 from twinledger.proofs.wording.phrases import plural
 
 STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
@@ -115,7 +115,7 @@ async def build(page: Page, request: Request) -> None:
         with Tag("div", "side"):
             elements.link("twinledger", "/", "brand")
             _navigation(page.section)
-            _mirror_and_visitor(visit)
+            _mirror_and_principal(visit)
         main = Tag("main", "stack")
     ui.skip_link("Skip to the content", target=main)
     filling = asyncio.ensure_future(_fill(page, visit, main))
@@ -133,7 +133,7 @@ def _navigation(current: str) -> None:
             link.set(data_icon=each.icon, aria_current="page" if each.title == current else None)
 
 
-def _mirror_and_visitor(visit: Visit) -> None:
+def _mirror_and_principal(visit: Visit) -> None:
     """Says whose mirror this is, how far it is, and who is looking."""
     follower, login = visit.mirror.follower, login_of(visit.request)
     with elements.line(classes="whereabouts"):
@@ -174,7 +174,7 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
             ui.context.client.status_code = status_of(error)
             with content.clear():
                 _refusal(visit, error)
-        except Exception:  # NiceGUI would show the exception's text to the visitor
+        except Exception:  # NiceGUI would show the exception's text to the principal
             _logger.exception("the page %s failed", page.path)
             ui.context.client.status_code = HTTPStatus.INTERNAL_SERVER_ERROR
             with content.clear():

@@ -1,4 +1,4 @@
-"""Gathers what a list of updates shows beside each one. It runs within a question."""
+"""Gathers what a list of updates shows beside each one. It runs within a query."""
 
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,6 +1,6 @@
 """The viewer's time zone. The browser keeps its name in a cookie; without one it is UTC.
 
-It belongs to the page that is being drawn. Outside a page, as in a question's thread, it is UTC.
+It belongs to the page that is being drawn. Outside a page, as in a query's thread, it is UTC.
 """
 
 import json

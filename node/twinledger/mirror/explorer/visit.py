@@ -1,4 +1,4 @@
-"""One open page: its questions to the mirror, its address, and its parts that reload."""
+"""One open page: its queries to the mirror, its address, and its parts that reload."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.web.visitors import identity_of, mirror_of
+from twinledger.mirror.web.principals import identity_of, mirror_of
 
 Arguments = ParamSpec("Arguments")
 Answer = TypeVar("Answer")
@@ -34,7 +34,7 @@ _HOLDING: Final = {
     "pointerenter": ("mouse", True, "(e) => e.pointerType === 'mouse' && emit()"),
     "pointerleave": ("mouse", False, "() => emit()"),
 }
-"""The events with which a visitor begins or ends to hold a region still."""
+"""The events with which a principal begins or ends to hold a region still."""
 
 
 class Visit:
@@ -44,7 +44,7 @@ class Visit:
         request: The request for the page; its `path_params` name the twin or block.
         mirror: The mirror.
         parameters: The parameters of the page's address now.
-        is_staff: Whether the visitor is known to be one to whom a node would tell its status.
+        is_staff: Whether the principal is known to be one to whom a node would tell its status.
         overlay: Holds the one dialog, outside any list that may be drawn anew meanwhile.
     """
 
@@ -63,7 +63,7 @@ class Visit:
 
     @property
     def identity(self) -> IdentityName:
-        """The visitor's identity. Raises LedgerError once the login has ended."""
+        """The principal's identity. Raises LedgerError once the login has ended."""
         return identity_of(self.request)
 
     async def ask(
@@ -72,7 +72,7 @@ class Visit:
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> Answer:
-        """Runs a function of `mirror/reading` as the visitor, outside the event loop."""
+        """Runs a function of `mirror/reading` as the principal, outside the event loop."""
         return await self.mirror.ask(self.identity, lambda view: function(view, *args, **kwargs))
 
     async def read_role(self) -> None:
@@ -81,7 +81,7 @@ class Visit:
 
     @property
     def node_status(self) -> NodeStatus | None:
-        """The status of the mirror's node; None if that is silent, or the visitor is no staff."""
+        """The status of the mirror's node; None if that is silent, or the principal is no staff."""
         return self.mirror.follower.progress.node if self.is_staff else None
 
     def parameter(self, name: str, default: str = "") -> str:

@@ -1,6 +1,6 @@
 """A model's own words for its twins: display names, the names of enum values, and units.
 
-Load a `Vocabulary` within a question; it then needs no database. Where the model has no word, or
+Load a `Vocabulary` within a query; it then needs no database. Where the model has no word, or
 the twin no model, the technical name stands in. The words are their author's, and no proof shows
 them.
 """
@@ -142,7 +142,7 @@ def _path(key: str) -> str:
 
 
 def of_model(view: View, model_id: str) -> Vocabulary:
-    """Returns the words of a model or free label. Each model is read once in a question."""
+    """Returns the words of a model or free label. Each model is read once in a query."""
     models = models_of(view)
     return Vocabulary(model_id, models.label(model_id), models.parts(model_id))
 

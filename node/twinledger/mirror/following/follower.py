@@ -28,7 +28,7 @@ _LASTING_PAUSE_SECONDS_MAX: Final = 60.0
 """For errors that do not pass by themselves, such as a forged state, which is costly to fetch."""
 _LINGER_SECONDS: Final = 30.0
 """How long a client stays open after its node fell silent. Closing it would cancel the calls that
-visitors are making with it, instead of letting them fail with an error."""
+principals are making with it, instead of letting them fail with an error."""
 
 
 class Follower:

@@ -18,7 +18,7 @@ class Phase(StrEnum):
     STARTING = "starting"
     """It has not heard from its node yet."""
     COPYING = "copying"
-    """It takes history and then the whole state; meanwhile it answers no question."""
+    """It takes history and then the whole state; meanwhile it answers no query."""
     FOLLOWING = "following"
     """It stores blocks as they are certified."""
     WAITING = "waiting"

@@ -17,7 +17,7 @@ from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Link, Point
 from twinledger.mirror.graphs.loading import Direction, Search
-from twinledger.mirror.reading import menus, twins, warnings
+from twinledger.mirror.reading import facets, twins, warnings
 from twinledger.mirror.reading.answers import Quantity, Span
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.series import units
@@ -122,7 +122,7 @@ class Scale:
 def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
     """Returns the map of the twins that match a filter, and of the twins between them."""
     where = replace(where, retired=bool(where.retired))
-    quantities, span = menus.most_held(view), menus.span(view)
+    quantities, span = facets.most_held(view), facets.span(view)
     every_source = coordinates.sources(view, quantities, where)
     sources, dots = _placed(view, where, every_source)
     ids = sorted(dots) or [twin.id for twin in twins.page(view, where, limit=DOTS_MAX).items]

@@ -20,7 +20,7 @@ from twinledger.ledger.roles import STAFF
 from twinledger.mirror.metrics.gauges import ProgressCollector
 from twinledger.mirror.proofs.comparing import DIFFERENCES
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.web.visitors import identity_of
+from twinledger.mirror.web.principals import identity_of
 
 _PARTS: Final = {
     "api": "api",

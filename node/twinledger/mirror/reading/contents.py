@@ -1,7 +1,7 @@
 """Private values and files: their records from the tables, and their bytes from the node.
 
 The mirror keeps no bytes. It asks its node each time as itself, and the node would give it all
-that its member holds. So `permit` first applies the node's own `may_read` to the visitor. The SDK
+that its member holds. So `permit` first applies the node's own `may_read` to the principal. The SDK
 checks whatever arrives against the commitment in the mirror's certified state.
 """
 
@@ -19,7 +19,7 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_visitor
+from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_principal
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.content.records import Content, find_content, find_version
@@ -146,7 +146,7 @@ async def open_one(mirror: Mirror, identity: str, record: Content) -> ContentDet
 
 def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
     if opened.error is not None:
-        return ContentDetail(detail.record, for_visitor(opened.error).code.value)
+        return ContentDetail(detail.record, for_principal(opened.error).code.value)
     return replace(
         detail,
         value=opened.value,

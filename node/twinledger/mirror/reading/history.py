@@ -48,7 +48,7 @@ An item of a list takes 4 bytes there, so this also bounds the items that are wr
 _NEWEST_BYTES_MAX: Final = 4 << 20
 """The same for the newest updates or events, after which no page follows."""
 BLOCKS_EXAMINED: Final = 1_000
-"""The most blocks in which one question looks for updates of any twin."""
+"""The most blocks in which one query looks for updates of any twin."""
 
 _LOOKBACK: Final = 10_000
 _CANDIDATES: Final = 50

@@ -1,4 +1,4 @@
-"""Runs questions in a few threads, so that neither they nor their askers can hold up the rest."""
+"""Runs queries in a few threads, so that neither they nor their askers can hold up the rest."""
 
 import asyncio
 import time
@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.reading.turns import Turns
+from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
@@ -27,12 +27,12 @@ transactions get as much. Each takes up to four calls, so following always keeps
 
 
 def node_calls_per_second(view: View) -> float:
-    """Returns how many reads, or transactions, all visitors together may ask of the node."""
+    """Returns how many reads, or transactions, all principals together may ask of the node."""
     return load_consortium(view.state).limits.max_requests_per_s * _RATE_SHARE
 
 
-def for_visitor(error: LedgerError) -> LedgerError:
-    """Returns the node's error so that no visitor takes a refusal of the mirror for its own."""
+def for_principal(error: LedgerError) -> LedgerError:
+    """Returns the node's error so that no principal takes a refusal of the mirror for its own."""
     if CATALOGUE[error.code].status not in (entry.UNKNOWN_CALLER, entry.DENIED):
         return error
     detail = f"the node refuses the mirror, not you: {error.summary}"
@@ -45,7 +45,7 @@ def as_mirror() -> Iterator[None]:
     try:
         yield
     except LedgerError as error:
-        raise for_visitor(error) from None
+        raise for_principal(error) from None
 
 
 def _wall_clock_us() -> int:
@@ -75,7 +75,7 @@ class Mirror:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
         self._closed = False
         self.member = member_of(follower.identity)
-        turns = partial(Turns, own_member=self.member)
+        turns = partial(ConcurrencyLimiter, own_member=self.member)
         self._threads = turns("questions", THREADS, THREADS - 1)
         # The node runs one read of an identity at a time, so following waits behind each proof.
         self._node_reads = turns("proofs", 2, 1)
@@ -86,13 +86,13 @@ class Mirror:
 
     @property
     def questions(self) -> int:
-        """The number of questions that are running or waiting."""
+        """The number of queries that are running or waiting."""
         return self._threads.requests
 
     async def ask(
         self,
         identity: str,
-        question: Callable[..., Answer],
+        query: Callable[..., Answer],
         /,
         *args: Any,
         at: int | None = None,
@@ -102,13 +102,13 @@ class Mirror:
 
         Raises:
             LedgerError: OVERLOADED; an error of `View.open`, `View.at` or `Database.reading`, which
-                limits the time; or the question's own.
+                limits the time; or the query's own.
         """
 
         def answer() -> Answer:
             with self.database.reading() as connection:
                 view = View.open(connection, identity, self.now_us())
-                return question(view if at is None else view.at(at), *args, **kwargs)
+                return query(view if at is None else view.at(at), *args, **kwargs)
 
         turn = await self._threads.take(identity)
         if self._closed:  # a page may still be loading when the mirror stops
@@ -131,13 +131,13 @@ class Mirror:
             yield self.follower.ledger
 
     async def require_ready(self) -> None:
-        """Raises unless the mirror has caught up with its node, and a question is answered now."""
+        """Raises unless the mirror has caught up with its node, and a query is answered now."""
         if not self.follower.progress.caught_up:
             raise LedgerError(Code.MIRROR_NOT_READY)
         await self.ask(self.follower.identity, lambda _view: None)
 
     def close(self) -> None:
-        """Waits for the running questions. The database stays open."""
+        """Waits for the running queries. The database stays open."""
         self._closed = True
         self._pool.shutdown()
 

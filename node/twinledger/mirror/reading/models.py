@@ -1,4 +1,4 @@
-"""The registered models as one question sees them: their contents, units and display names."""
+"""The registered models as one query sees them: their contents, units and display names."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -11,7 +11,7 @@ from twinledger.v1.model_pb2 import Model
 
 
 class Models(dict[str, Model]):
-    """The registered models by id, loaded when one question first needs them."""
+    """The registered models by id, loaded when one query first needs them."""
 
     def __init__(self, view: View) -> None:
         super().__init__()
@@ -52,7 +52,7 @@ class Models(dict[str, Model]):
 
 
 def models_of(view: View) -> Models:
-    """Returns the registered models, each of which is loaded once in a question."""
+    """Returns the registered models, each of which is loaded once in a query."""
     return view.once(Models, lambda: Models(view))
 
 

@@ -16,7 +16,7 @@ from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import chain, consortium
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.chain import BlockSummary
-from twinledger.mirror.reading.menus import twins_by_model
+from twinledger.mirror.reading.facets import twins_by_model
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias

@@ -1,8 +1,8 @@
 """Pages and their cursors.
 
-A cursor holds the height of the first page, a digest of that block and of the question, and the
+A cursor holds the height of the first page, a digest of that block and of the query, and the
 position of the last entry. So later pages neither skip nor repeat entries while the chain grows.
-Cursors are not signed: a forged one is only another question, answered with the asker's rights.
+Cursors are not signed: a forged one is only another query, answered with the asker's rights.
 """
 
 import base64
@@ -41,23 +41,23 @@ class Paging:
 
     Attributes:
         view: The view of the list's height.
-        question: A text that differs between different lists.
+        query: A text that differs between different lists.
         position: The sort key of the previous page's last entry; None on the first page.
     """
 
     view: View
-    question: str
+    query: str
     position: tuple[Any, ...] | None = None
 
     @classmethod
-    def resume(cls, view: View, after: str | None, question: object, *types: type) -> Self:
+    def resume(cls, view: View, after: str | None, query: object, *types: type) -> Self:
         """Reads a cursor whose position has these types. Raises BAD_CURSOR."""
         if not after:
-            return cls(view, repr(question))
+            return cls(view, repr(query))
         height, digest, *position = _decode(after, (int, str, *types))
         if not 0 <= height <= view.newest_height:
             raise LedgerError(Code.BAD_CURSOR, "the mirror does not have its height")
-        paging = cls(view.at(height), repr(question), tuple(position))
+        paging = cls(view.at(height), repr(query), tuple(position))
         if digest != paging._digest():
             raise LedgerError(Code.BAD_CURSOR, "it belongs to another question or history")
         return paging
@@ -80,7 +80,7 @@ class Paging:
 
     def _digest(self) -> str:
         block = self.view.scalar(select(blocks.c.hash).where(blocks.c.height == self.view.height))
-        return hashlib.sha256(ascii((block, self.question)).encode()).hexdigest()[:12]
+        return hashlib.sha256(ascii((block, self.query)).encode()).hexdigest()[:12]
 
 
 def split(

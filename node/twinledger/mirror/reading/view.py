@@ -1,4 +1,4 @@
-"""The ledger at one height, as one identity may see it. Every question takes such a view."""
+"""The ledger at one height, as one identity may see it. Every query takes such a view."""
 
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,14 +17,14 @@ from twinledger.twins.visibility import Visibility
 Result = TypeVar("Result")
 
 LARGE_CHARACTERS_MAX: Final = 8 << 20
-"""The JSON of all large values that one question may fetch."""
+"""The JSON of all large values that one query may fetch."""
 ITEMS_MAX: Final = 200_000
-"""The items of all lists and maps that one question may decode, besides those of one more value."""
+"""The items of all lists and maps that one query may decode, besides those of one more value."""
 
 
 @dataclass(slots=True)
-class Allowance:
-    """The characters of large values that a question may still fetch, and the items to decode."""
+class Budget:
+    """The characters of large values that a query may still fetch, and the items to decode."""
 
     characters: int = LARGE_CHARACTERS_MAX
     items: int = ITEMS_MAX
@@ -37,12 +37,12 @@ class View:
     Attributes:
         connection: The snapshot.
         visibility: The reader's rights. They are always those of now, also for an earlier height.
-        height: The height that questions are about.
+        height: The height that queries are about.
         newest_height: The height of the state tables.
         history_from: The first height from which no block's body is missing.
         brief: Whether large values are left out. A page about many twins wants that, or one twin
             could make it slow for everybody.
-        allowance: It is shared by all views of one question.
+        budget: It is shared by all views of one query.
     """
 
     connection: Connection
@@ -51,7 +51,7 @@ class View:
     newest_height: int
     history_from: int
     brief: bool = False
-    allowance: Allowance = field(default_factory=Allowance, compare=False)
+    budget: Budget = field(default_factory=Budget, compare=False)
     _results: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
     @classmethod
@@ -116,7 +116,7 @@ class View:
         return self.visibility.load(names.twin_id(twin_id))
 
     def once(self, key: Hashable, compute: Callable[[], Result]) -> Result:
-        """Returns ``compute()``, which runs once for each key in all views of one question."""
+        """Returns ``compute()``, which runs once for each key in all views of one query."""
         if key not in self._results:
             self._results[key] = compute()
         result: Result = self._results[key]

@@ -16,10 +16,10 @@ from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
 from twinledger.mirror.reading import operand_checks
+from twinledger.mirror.reading.facets import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
 from twinledger.mirror.reading.filtering.predicates import Predicate
-from twinledger.mirror.reading.menus import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import rights, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -44,7 +44,7 @@ def of_filter(
     Args:
         view: The view.
         where: The filter.
-        paths: The properties or series whose history the question reads, as a ranking does.
+        paths: The properties or series whose history the query reads, as a ranking does.
         is_empty: Whether the answer has no twin.
         within: If not None, the filter chose among these twins only.
 

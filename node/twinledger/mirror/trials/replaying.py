@@ -26,8 +26,8 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import Trial, TrialOutcome
+from twinledger.mirror.trials.backtest import Backtest, Counts, Judgement
 from twinledger.mirror.trials.checking import checked
-from twinledger.mirror.trials.judging import Counts, Judge, Judgement
 from twinledger.mirror.trials.timeline import TWIN_FIELDS, Timeline, Update, Write
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import moment, plural
@@ -48,7 +48,7 @@ _PARTS_MAX: Final = 32
 """The properties below one input that are followed, to see whether it was stored in parts."""
 _PATHS_LENGTH_MAX: Final = 300
 _SPARE_SECONDS: Final = 3.0
-"""A trial on a busy machine ends so long before its question's time limit."""
+"""A trial on a busy machine ends so long before its query's time limit."""
 
 
 def try_rule(
@@ -181,25 +181,25 @@ class _Replay:
     def _replay(self, timeline: Timeline, versions: range) -> None:
         view, twin_id = self._view, timeline.twin_id
         related = cache(partial(_only_target, view, twin_id))
-        judge = Judge(
+        backtest = Backtest(
             *(self._definition, twin_id, self._period, self._limits, self.counts),
             *(self._find_model, related),
         )
         derived = [p for p in [self._definition.path] if p and view.visibility.reads(twin_id, p)]
         for key in (*TWIN_FIELDS, *timeline.keys, *derived):
             value, _, time_us = value_at(view, twin_id, key, versions.start - 1)
-            judge.take([Write(key, value, time_us)])
+            backtest.take([Write(key, value, time_us)])
         rows_max = max(0, WORK_MAX - self.counts.work) // _ROW_WORK
         ended = True
         for transaction in timeline.transactions(versions, rows_max):
-            if not (ended := self._judge_transaction(judge, transaction)):
+            if not (ended := self._judge_transaction(backtest, transaction)):
                 break
         self.counts.work += _ROW_WORK * timeline.rows_read
         if timeline.cut_short or not ended:
-            reached = f", after {moment(judge.time_us)}" if judge.time_us else ""
+            reached = f", after {moment(backtest.time_us)}" if backtest.time_us else ""
             self._cut_at = f"in {twin_id}{reached}"
 
-    def _judge_transaction(self, judge: Judge, transaction: list[Update]) -> bool:
+    def _judge_transaction(self, backtest: Backtest, transaction: list[Update]) -> bool:
         """Judges a transaction, or each of its samples. Returns False if the work ran out."""
         # Conditions never see the effects of the `when`s that did fire after the same transaction.
         acted = (
@@ -211,13 +211,13 @@ class _Replay:
         causes = [update for update in transaction[:first] if update.row.kind in CAUSES]
         if not causes or is_rule_version(causes[0].row.authors):
             first = 0
-        elif not self._judge_cause(judge, transaction[:first]):
+        elif not self._judge_cause(backtest, transaction[:first]):
             return False
         if first < len(transaction):
-            judge.take([write for update in transaction[first:] for write in update.writes])
+            backtest.take([write for update in transaction[first:] for write in update.writes])
         return True
 
-    def _judge_cause(self, judge: Judge, updates: list[Update]) -> bool:
+    def _judge_cause(self, backtest: Backtest, updates: list[Update]) -> bool:
         writes, row = [write for update in updates for write in update.writes], updates[-1].row
         for step in _by_sample(writes) if self._each_sample else [writes]:
             if self._is_spent():
@@ -225,13 +225,13 @@ class _Replay:
             samples = [write for write in step if is_series(write.key)]
             time_us = max([each.time_us for each in samples or step], default=row.time_us)
             replayed = self.counts.replayed
-            if (judgement := judge.judge(step, time_us, row.block_time_us)) is not None:
-                self._add_outcome(judge, judgement, row)
+            if (judgement := backtest.judge(step, time_us, row.block_time_us)) is not None:
+                self._add_outcome(backtest, judgement, row)
             if len(samples) > 1 and self.counts.replayed > replayed and not self._each_sample:
                 self.unseen_samples += len(samples) - len({each.key for each in samples})
         return True
 
-    def _add_outcome(self, judge: Judge, judgement: Judgement, update: Row[Any]) -> None:
+    def _add_outcome(self, backtest: Backtest, judgement: Judgement, update: Row[Any]) -> None:
         self.count += 1
         self.failures += bool(judgement.reason)
         if len(self.outcomes) == self._limit:
@@ -244,14 +244,14 @@ class _Replay:
         self.outcomes.append(
             TrialOutcome(
                 verdict=judgement.verdict,
-                twin_id=judge.twin_id,
-                time_us=judge.time_us,
+                twin_id=backtest.twin_id,
+                time_us=backtest.time_us,
                 block_time_us=update.block_time_us,
                 height=update.height,
                 transaction_id=bytes.fromhex(self._view.scalar(cause)),
                 version=update.version,
                 sentences=tuple(filter(None, (judgement.reason, *sentences))),
-                inputs=judge.inputs(),
+                inputs=backtest.inputs(),
             )
         )
 

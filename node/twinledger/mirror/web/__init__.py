@@ -1,9 +1,9 @@
 """The HTTP server: who is asking, and whether they may (decision 0043).
 
-The other parts use `settings`, `server`, `guard`, `visitors` and `errors`.
+The other parts use `settings`, `server`, `guard`, `principals` and `errors`.
 
 To follow a request, read `connections`, `tls`, `guard`, `origins` (which site sent it), `admission`
 (who did), `passwords` and `sessions`. `logins` is the file behind them, and `entrance` the form.
-`pages` ties NiceGUI's pages to their visitors, `headers` restrains the browser, and `limits` has
+`pages` ties NiceGUI's pages to their principals, `headers` restrains the browser, and `limits` has
 the counters.
 """

@@ -15,16 +15,16 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.reading.concurrency_limiter import account_of
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.reading.turns import account_of
 from twinledger.mirror.web.connections import network_of
-from twinledger.mirror.web.limits import Lane, Recent
+from twinledger.mirror.web.limits import Recent, SingleFlight
 from twinledger.mirror.web.logins import CurrentLogins, Login
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import Passwords
+from twinledger.mirror.web.principals import Principal
 from twinledger.mirror.web.sessions import Sessions, key_of
 from twinledger.mirror.web.settings import Settings
-from twinledger.mirror.web.visitors import Visitor
 
 FRESH_S: Final = 1.0
 """How long an identity's record is used before it is read again."""
@@ -45,7 +45,7 @@ class _Reading:
 
 
 class Admission:
-    """Authenticates the visitors of one mirror. Used by the event loop only.
+    """Authenticates the principals of one mirror. Used by the event loop only.
 
     Attributes:
         demands_login: Whether a request without credentials is refused.
@@ -59,10 +59,10 @@ class Admission:
         self._logins = CurrentLogins(settings.logins)
         self._passwords = Passwords(self._logins)
         self._identities: Recent[IdentityName, _Reading] = Recent()
-        self._for_visitors = Lane[IdentityRecord | LedgerError | None]()
-        self._for_strangers = Lane[IdentityRecord | LedgerError | None]()
+        self._for_principals = SingleFlight[IdentityRecord | LedgerError | None]()
+        self._for_strangers = SingleFlight[IdentityRecord | LedgerError | None]()
 
-    async def identify(self, request: HTTPConnection) -> Visitor:
+    async def identify(self, request: HTTPConnection) -> Principal:
         """Returns who sent a request. Credentials are checked even where none are demanded.
 
         Raises:
@@ -74,16 +74,16 @@ class Admission:
                 return await self._by_token(content, request.scope["path"])
             if len(headers) == 1 and scheme.lower() == "basic":
                 login = await self.log_in(request, *_name_and_password(content))
-                return Visitor(login.identity, login.name, credential=login.password_hash)
+                return Principal(login.identity, login.name, credential=login.password_hash)
             raise LedgerError(Code.LOGIN_REQUIRED, "send one Authorization, Basic or Bearer")
         if not self.demands_login:
-            return Visitor(self._mirror.follower.identity)
+            return Principal(self._mirror.follower.identity)
         cookie = request.cookies.get(cookie_name(request, "session"), "")
-        visitor = self.sessions.use(key_of(cookie))
-        if visitor is None:
+        principal = self.sessions.use(key_of(cookie))
+        if principal is None:
             raise LedgerError(Code.LOGIN_REQUIRED)
-        await self.confirm(visitor)
-        return visitor
+        await self.confirm(principal)
+        return principal
 
     async def log_in(self, request: HTTPConnection, name: str, password: str) -> Login:
         """Returns the login with this name and password, if its identity may read.
@@ -93,66 +93,66 @@ class Admission:
         """
         mark = request.cookies.get(cookie_name(request, "browser"), "")
         login = await self._passwords.check(name, password, self._address_of(request), mark)
-        await self.confirm(Visitor(login.identity, login.name, credential=login.password_hash))
+        await self.confirm(Principal(login.identity, login.name, credential=login.password_hash))
         return login
 
-    async def confirm(self, visitor: Visitor) -> None:
+    async def confirm(self, principal: Principal) -> None:
         """Does what `check` does, after reading the identity's record again if it is old.
 
         If the database fails, the last reading counts. Nothing can be read from it then anyway.
         """
-        if visitor.credential is not None and self._is_stale(visitor.identity):
-            reading = asyncio.create_task(self._read(visitor.identity, self._for_visitors))
+        if principal.credential is not None and self._is_stale(principal.identity):
+            reading = asyncio.create_task(self._read(principal.identity, self._for_principals))
             try:
                 await asyncio.wait([reading], timeout=_PATIENCE_S)
             finally:
                 reading.cancel()
-        self.check(visitor)
+        self.check(principal)
 
-    def check(self, visitor: Visitor) -> None:
-        """Refuses a visitor whose session, login, key or identity has ended since its admission.
+    def check(self, principal: Principal) -> None:
+        """Refuses a principal whose session, login, key or identity has ended since its admission.
 
         Raises:
             LedgerError: LOGIN_REQUIRED, TOKEN_REFUSED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
                 IDENTITY_NOT_VALID.
         """
-        if visitor.credential is None:
+        if principal.credential is None:
             return
-        if visitor.login is not None:
-            login = self._logins.all().get(visitor.login)
-            if login != Login(visitor.login, visitor.identity, visitor.credential):
+        if principal.login is not None:
+            login = self._logins.all().get(principal.login)
+            if login != Login(principal.login, principal.identity, principal.credential):
                 raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
-            if visitor.session and self.sessions.use(visitor.session) is None:
+            if principal.session and self.sessions.use(principal.session) is None:
                 raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
-        if (reading := self._identities.get(visitor.identity)) is None:
+        if (reading := self._identities.get(principal.identity)) is None:
             return
         if reading.record is None:
-            raise LedgerError(Code.IDENTITY_NOT_FOUND, visitor.identity)
-        if visitor.login is None and reading.record.public_key != visitor.credential:
+            raise LedgerError(Code.IDENTITY_NOT_FOUND, principal.identity)
+        if principal.login is None and reading.record.public_key != principal.credential:
             raise LedgerError(Code.TOKEN_REFUSED, "its key was changed")
         if reading.record.revoked:
-            raise LedgerError(Code.IDENTITY_REVOKED, visitor.identity)
+            raise LedgerError(Code.IDENTITY_REVOKED, principal.identity)
         if not reading.record.valid_at(self._mirror.now_us()):
-            raise LedgerError(Code.IDENTITY_NOT_VALID, visitor.identity)
+            raise LedgerError(Code.IDENTITY_NOT_VALID, principal.identity)
 
-    async def _by_token(self, text: str, path: str) -> Visitor:
+    async def _by_token(self, text: str, path: str) -> Principal:
         token, follower = ReadToken.parse(_token_bytes(text)), self._mirror.follower
         # It must name a node of this member, so that no other member's mirror can pass it on.
         is_ours = names.is_node_of(token.node, self._mirror.member)
         method = TILES_METHOD if path.startswith(f"{TILES_METHOD}/") else MIRROR_METHOD
         token.check(follower.chain_id, [token.node] if is_ours else [], method)
         token.check_time(self._mirror.now_us(), lambda: "the mirror's clock")
-        visitor = self._signer_of(token)
-        if visitor is None and self._is_stale(token.identity):
+        principal = self._signer_of(token)
+        if principal is None and self._is_stale(token.identity):
             if failure := await self._read(token.identity, self._for_strangers):
                 raise LedgerError(failure.code)  # without the detail: this may be a stranger
-            visitor = self._signer_of(token)
-        if visitor is None:
+            principal = self._signer_of(token)
+        if principal is None:
             raise LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
-        await self.confirm(visitor)
-        return visitor
+        await self.confirm(principal)
+        return principal
 
-    def _signer_of(self, token: ReadToken) -> Visitor | None:
+    def _signer_of(self, token: ReadToken) -> Principal | None:
         """Returns the token's identity, if the key that was last read for it has signed it."""
         reading = self._identities.get(token.identity)
         if reading is None or reading.record is None:
@@ -162,14 +162,16 @@ class Admission:
         except LedgerError:
             return None
         account = account_of(token.identity, self._mirror.member)
-        return Visitor(token.identity, credential=reading.record.public_key, token_account=account)
+        return Principal(
+            token.identity, credential=reading.record.public_key, token_account=account
+        )
 
     def _is_stale(self, identity: IdentityName) -> bool:
         reading = self._identities.get(identity)
         return reading is None or time.monotonic() - reading.at_s >= FRESH_S
 
     async def _read(
-        self, identity: IdentityName, lane: Lane[IdentityRecord | LedgerError | None]
+        self, identity: IdentityName, flight: SingleFlight[IdentityRecord | LedgerError | None]
     ) -> LedgerError | None:
         """Reads an identity's record into the cache. Returns the error if that is not possible."""
 
@@ -183,7 +185,7 @@ class Admission:
                 return error
 
         try:
-            result = await lane.start(identity, read)
+            result = await flight.start(identity, read)
         except LedgerError as error:
             return error
         if isinstance(result, LedgerError):
@@ -192,7 +194,7 @@ class Admission:
         return None
 
     def _address_of(self, request: HTTPConnection) -> str:
-        """Returns the visitor's address. Only on loopback is a proxy's word for it believed."""
+        """Returns the principal's address. Only on loopback is a proxy's word for it believed."""
         address = request.client.host if request.client else ""
         if self._on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):
             address = forwarded[-1].rpartition(",")[2].strip()  # the part that the proxy added

@@ -18,10 +18,10 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web import entrance, headers, origins, pages
 from twinledger.mirror.web.admission import Admission
 from twinledger.mirror.web.errors import answer_errors, error_response
-from twinledger.mirror.web.limits import Allowance
+from twinledger.mirror.web.limits import TokenBucket
+from twinledger.mirror.web.principals import Principal, admit
 from twinledger.mirror.web.server import hang_up
 from twinledger.mirror.web.settings import Settings
-from twinledger.mirror.web.visitors import Visitor, admit
 
 REQUESTS_OF_AN_ACCOUNT: Final = (500, 0.01)
 """The requests that are allowed at once, and the seconds after which there is one more."""
@@ -31,19 +31,19 @@ BODY: Final = (4 << 20, 30.0)
 """The most bytes in the body of a request, and the seconds in which they must arrive."""
 STRANGERS_BODY: Final = (16 << 10, 5.0)
 RECHECK_S: Final = 1.0
-"""How often the visitor of an open stream or websocket is checked again."""
+"""How often the principal of an open stream or websocket is checked again."""
 
 logger = logging.getLogger(__name__)
 
 
 class Guard:
-    """Admits or refuses each request, and ends it when its visitor may no longer look."""
+    """Admits or refuses each request, and ends it when its principal may no longer look."""
 
     def __init__(self, app: ASGIApp, mirror: Mirror, settings: Settings) -> None:
         self.app, self._mirror = app, mirror
         self._admission = Admission(mirror, settings)
-        self._requests = Allowance(*REQUESTS_OF_AN_ACCOUNT)
-        self._messages = Allowance(*REQUESTS_OF_AN_ACCOUNT)
+        self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
+        self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._open: Counter[str] = Counter()
         self._allowed_origins = settings.allowed_origins
         self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
@@ -83,36 +83,36 @@ class Guard:
             await (await entrance.answer(form, self._admission))(scope, receive, answer.send)
             return
         try:
-            visitor = await self._admission.identify(request)
+            principal = await self._admission.identify(request)
         except LedgerError:
             if not _is_browser_without_header(request):
                 raise
             await entrance.to_login(Request(scope))(scope, receive, answer.send)
             return
-        pages.require_own_socket(request, visitor)
-        admit(scope, visitor, self._mirror, partial(self._admission.check, visitor))
+        pages.require_own_socket(request, principal)
+        admit(scope, principal, self._mirror, partial(self._admission.check, principal))
         # NiceGUI would put this header in front of the addresses of its scripts.
         scope["headers"] = [each for each in scope["headers"] if each[0] != b"x-forwarded-prefix"]
         if scope["type"] == "http":
             receive = _bounded_body(request, receive, *BODY)
         else:
-            receive = partial(self._paced, receive, visitor)
-        with self._watched(scope, visitor):
+            receive = partial(self._paced, receive, principal)
+        with self._watched(scope, principal):
             try:
                 if origins.is_for_api(scope) and scope["method"] == "HEAD":
                     await self.app({**scope, "method": "GET"}, receive, answer.send_headers_only)
                 else:
                     await self.app(scope, receive, answer.send)
             finally:
-                pages.drop_surplus(scope, visitor)
+                pages.drop_surplus(scope, principal)
 
     @contextmanager
-    def _watched(self, scope: Scope, visitor: Visitor) -> Iterator[None]:
-        """Counts a request for its account, and hangs up if its visitor loses the right to it."""
-        if visitor.credential is None:  # the machine's own user
+    def _watched(self, scope: Scope, principal: Principal) -> Iterator[None]:
+        """Counts a request for its account, and hangs up if its principal loses the right to it."""
+        if principal.credential is None:  # the machine's own user
             yield
             return
-        account = visitor.account
+        account = principal.account
         if wait_s := self._requests.wait_s(account):
             detail = f"more than {1 / REQUESTS_OF_AN_ACCOUNT[1]:g} requests a second"
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail, int(wait_s * 1e6))
@@ -121,29 +121,29 @@ class Guard:
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
         self._requests.take(account)
         self._open[account] += 1
-        watching = asyncio.create_task(self._watch(scope, visitor))
+        watching = asyncio.create_task(self._watch(scope, principal))
         try:
             yield
         finally:
             watching.cancel()
             self._open -= Counter([account])
 
-    async def _watch(self, scope: Scope, visitor: Visitor) -> None:
+    async def _watch(self, scope: Scope, principal: Principal) -> None:
         try:
             while True:
                 await asyncio.sleep(RECHECK_S)
-                await self._admission.confirm(visitor)
+                await self._admission.confirm(principal)
         except LedgerError as error:
-            logger.info("ended an open request of %s: %s", visitor.account, error.summary)
+            logger.info("ended an open request of %s: %s", principal.account, error.summary)
         except Exception:
-            logger.exception("ended an open request of %s, as it is unchecked", visitor.account)
+            logger.exception("ended an open request of %s, as it is unchecked", principal.account)
         hang_up(scope)
 
-    async def _paced(self, receive: Receive, visitor: Visitor) -> Message:
+    async def _paced(self, receive: Receive, principal: Principal) -> Message:
         """Returns a websocket's next message, no sooner than the account's rate allows."""
         message = await receive()
-        wait_s = self._messages.wait_s(visitor.account)
-        self._messages.take(visitor.account)
+        wait_s = self._messages.wait_s(principal.account)
+        self._messages.take(principal.account)
         await asyncio.sleep(wait_s)
         return message
 

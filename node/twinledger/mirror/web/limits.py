@@ -1,4 +1,4 @@
-"""Bounds on what visitors can make the mirror remember and do. Used by the event loop only."""
+"""Bounds on what principals can make the mirror remember and do. Used by the event loop only."""
 
 import asyncio
 import time
@@ -26,7 +26,7 @@ class Recent(OrderedDict[Key, Value]):
             self.popitem(last=False)
 
 
-class Allowance:
+class TokenBucket:
     """A token bucket for each key: `burst` turns at once, and then one every `interval_s`."""
 
     def __init__(self, burst: int, interval_s: float, clock_s: Clock = time.monotonic) -> None:
@@ -49,7 +49,7 @@ class Allowance:
             self._full_at_s[key] -= self._interval_s
 
 
-class Lane(Generic[Value]):
+class SingleFlight(Generic[Value]):
     """Runs slow work in a thread, one piece at a time. Callers with the same key share a piece."""
 
     def __init__(self) -> None:

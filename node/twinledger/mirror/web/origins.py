@@ -1,4 +1,4 @@
-"""Refuses requests that a page of another site makes the visitor's browser send.
+"""Refuses requests that a page of another site makes the principal's browser send.
 
 The one exception is a page of an origin that the operator has allowed, when it calls REST or AAS.
 """
@@ -75,7 +75,7 @@ def require_local(request: HTTPConnection) -> None:
 
 
 def is_encrypted(request: HTTPConnection) -> bool:
-    """Returns whether the visitor uses TLS, to the mirror or to a proxy in front of it."""
+    """Returns whether the principal uses TLS, to the mirror or to a proxy in front of it."""
     forwarded = request.headers.get("x-forwarded-proto") in ("https", "wss")
     return forwarded or request.scope["scheme"] in ("https", "wss")
 

@@ -16,7 +16,7 @@ from collections.abc import Hashable
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.web.limits import Allowance, Clock, Lane, Recent
+from twinledger.mirror.web.limits import Clock, Recent, SingleFlight, TokenBucket
 from twinledger.mirror.web.logins import CurrentLogins, Login
 
 GUESSES_OF_A_PAIR: Final = (5, 60.0)
@@ -38,14 +38,14 @@ class Passwords:
 
     def __init__(self, logins: CurrentLogins, clock_s: Clock = time.monotonic) -> None:
         self._logins = logins
-        self._pairs = Allowance(*GUESSES_OF_A_PAIR, clock_s)
-        self._addresses = Allowance(*GUESSES_OF_AN_ADDRESS, clock_s)
-        self._names = Allowance(*GUESSES_AT_A_NAME, clock_s)
+        self._pairs = TokenBucket(*GUESSES_OF_A_PAIR, clock_s)
+        self._addresses = TokenBucket(*GUESSES_OF_AN_ADDRESS, clock_s)
+        self._names = TokenBucket(*GUESSES_AT_A_NAME, clock_s)
         self._secret = secrets.token_bytes(32)
         self._right: Recent[bytes, None] = Recent()
         """The attempts that were right, by their digest: a program repeats its own each time."""
         self._familiar: Recent[tuple[str, Login], None] = Recent()
-        self._lanes = {True: Lane[bool](), False: Lane[bool]()}
+        self._flights = {True: SingleFlight[bool](), False: SingleFlight[bool]()}
         """One for familiar sources and one for strangers."""
 
     async def check(self, name: str, password: str, address: str, mark: str = "") -> Login:
@@ -58,28 +58,30 @@ class Passwords:
         login = logins.get(name)
         marked = login is not None and _is_mark_of(login, mark)
         familiar = marked or (address, login) in self._familiar
-        counts: list[tuple[Allowance, Hashable]] = [
+        counts: list[tuple[TokenBucket, Hashable]] = [
             (self._pairs, self._digest(mark if marked else address, name))
         ]
         if not familiar:
             counts += [(self._addresses, address), (self._names, self._digest(name))]
-        attempt, lane = self._digest(name, password, login), self._lanes[familiar]
+        attempt, flight = self._digest(name, password, login), self._flights[familiar]
         piece = attempt, address
         # Also the right password waits: or else a throttled guesser would still be told of a hit.
-        if piece not in lane and (wait_s := max(each.wait_s(key) for each, key in counts)):
+        if piece not in flight and (wait_s := max(each.wait_s(key) for each, key in counts)):
             raise LedgerError(Code.LOGIN_THROTTLED, retry_after_us=int(wait_s * 1e6) + 1)
         if login is None or attempt not in self._right:
-            counts = [] if piece in lane else counts
+            counts = [] if piece in flight else counts
             stand_in = login or next(iter(logins.values()), None)
-            hashing = lane.start(piece, lambda: bool(stand_in and stand_in.has_password(password)))
-            for allowance, key in counts:  # in advance, for guesses that are sent all at once
-                allowance.take(key)
+            hashing = flight.start(
+                piece, lambda: bool(stand_in and stand_in.has_password(password))
+            )
+            for bucket, key in counts:  # in advance, for guesses that are sent all at once
+                bucket.take(key)
             if not await hashing or login is None:
                 if counts:
                     _log_refusal(login, address)
                 raise LedgerError(Code.LOGIN_REFUSED)
-            for allowance, key in counts:
-                allowance.give_back(key)
+            for bucket, key in counts:
+                bucket.give_back(key)
         self._right[attempt] = self._familiar[address, login] = None
         return login
 

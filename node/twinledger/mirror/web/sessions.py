@@ -8,7 +8,7 @@ from typing import Final
 
 from twinledger.mirror.web.limits import Clock
 from twinledger.mirror.web.logins import Login
-from twinledger.mirror.web.visitors import Visitor
+from twinledger.mirror.web.principals import Principal
 
 LIFETIME_S: Final = 12 * 3600
 IDLE_S: Final = 2 * 3600
@@ -18,7 +18,7 @@ SESSIONS_OF_A_LOGIN_MAX: Final = 16
 
 @dataclass(slots=True)
 class _Session:
-    visitor: Visitor
+    principal: Principal
     started_s: float
     used_s: float
 
@@ -42,20 +42,20 @@ class Sessions:
         """Starts a session and returns its cookie. Beyond the limit, ends the least used one."""
         now_s, cookie = self._clock_s(), secrets.token_urlsafe(32)
         self._open = {key: each for key, each in self._open.items() if not each.is_over(now_s)}
-        own = [key for key, each in self._open.items() if each.visitor.login == login.name]
+        own = [key for key, each in self._open.items() if each.principal.login == login.name]
         if len(own) >= SESSIONS_OF_A_LOGIN_MAX:
             self.end(min(own, key=lambda key: self._open[key].used_s))
-        visitor = Visitor(login.identity, login.name, key_of(cookie), login.password_hash)
-        self._open[key_of(cookie)] = _Session(visitor, now_s, now_s)
+        principal = Principal(login.identity, login.name, key_of(cookie), login.password_hash)
+        self._open[key_of(cookie)] = _Session(principal, now_s, now_s)
         return cookie
 
-    def use(self, key: bytes) -> Visitor | None:
-        """Returns the visitor of a session, or None if the session is unknown or over."""
+    def use(self, key: bytes) -> Principal | None:
+        """Returns the principal of a session, or None if the session is unknown or over."""
         session, now_s = self._open.get(key), self._clock_s()
         if session is None or session.is_over(now_s):
             return None
         session.used_s = now_s
-        return session.visitor
+        return session.principal
 
     def end(self, key: bytes) -> None:
         """Ends a session, if there is one."""

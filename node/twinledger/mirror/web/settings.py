@@ -66,7 +66,7 @@ class Settings:
 
     @property
     def demands_login(self) -> bool:
-        """Whether every visitor must log in. Otherwise the mirror acts as its own identity."""
+        """Whether every principal must log in. Otherwise the mirror acts as its own identity."""
         return self.require_login or not self.host.is_loopback
 
 

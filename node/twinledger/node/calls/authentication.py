@@ -16,7 +16,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
-from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
 from twinledger.node.clock import Clock
 from twinledger.storage.chain.reader import ChainReader

@@ -33,8 +33,8 @@ from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.untrusted import shortened_to_bytes
+from twinledger.node.calls.admission_control import AdmissionControl, CallSender, OpenCall
 from twinledger.node.calls.authentication import Authenticator, Caller
-from twinledger.node.calls.intake import CallSender, Intake, OpenCall
 from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.message_parts import Shape, check_parts
@@ -81,7 +81,7 @@ def _certificate(context: Context) -> bytes | None:
 class Admission:
     """The parts that admit and run the calls of one kind of caller: clients, peers or anyone."""
 
-    intake: Intake
+    control: AdmissionControl
     authenticator: Authenticator | None
     """None where calls carry no token: peers present certificates, and health is open to anyone."""
     readers: ReaderThreads | None
@@ -99,7 +99,7 @@ def service_handler(service: Service, admission: Admission) -> "grpc.GenericRpcH
         method.name: _method_handler(
             method,
             getattr(service, handler_name(method.name)),
-            Entrance(f"/{proto.full_name}/{method.name}", declared[method.name], admission),
+            Interceptor(f"/{proto.full_name}/{method.name}", declared[method.name], admission),
         )
         for method in proto.methods
     }
@@ -107,7 +107,7 @@ def service_handler(service: Service, admission: Admission) -> "grpc.GenericRpcH
 
 
 def _method_handler(
-    method: MethodDescriptor, call: Callable[..., Any], entrance: "Entrance"
+    method: MethodDescriptor, call: Callable[..., Any], interceptor: "Interceptor"
 ) -> "grpc.RpcMethodHandler[Any, Any]":
     wrap = _answer_stream if method.server_streaming else _answer_one
     handler = (
@@ -115,9 +115,9 @@ def _method_handler(
         if method.server_streaming
         else grpc.stream_unary_rpc_method_handler
     )
-    requests = RequestType.of(method, entrance.method)
+    requests = RequestType.of(method, interceptor.method)
     read = requests.each if method.client_streaming else requests.first
-    return handler(wrap(method.name, call, entrance, read))
+    return handler(wrap(method.name, call, interceptor, read))
 
 
 def _serialized(response: Message | bytes) -> bytes:
@@ -133,7 +133,7 @@ _WITH_CALLER: Final = frozenset({Audience.PER_CALLER, Audience.LEDGER_READERS})
 
 
 @dataclass(frozen=True, slots=True)
-class Entrance:
+class Interceptor:
     """The checks that a call of one method passes before its message is read."""
 
     path: str
@@ -145,7 +145,7 @@ class Entrance:
         audience, admission = self.method.audience, self.admission
         suits = (admission.authenticator is None) == (audience in _WITHOUT_TOKEN)
         invariant(suits, f"{self.path} is for {audience.value}")
-        fits = self.method.request_bytes <= admission.intake.message_bytes
+        fits = self.method.request_bytes <= admission.control.message_bytes
         invariant(fits, f"{self.path} accepts larger requests than its port")
 
     async def refuse(
@@ -199,7 +199,7 @@ class Entrance:
         """
         raw = _serialized(answer)
         try:
-            release = self.admission.intake.answer(sender, len(raw))
+            release = self.admission.control.answer(sender, len(raw))
         except LedgerError as error:
             if not self.method.submits:
                 raise
@@ -306,26 +306,26 @@ class RequestType:
 
 
 def _answer_one(
-    name: str, call: Callable[..., Any], entrance: Entrance, read: Read
+    name: str, call: Callable[..., Any], interceptor: Interceptor, read: Read
 ) -> Callable[..., Any]:
     async def handle(requests: Requests, context: Context) -> bytes:
-        caller = entrance.enter(context)
-        measured = entrance.measured(requests, context)
-        sender = entrance.sender(context, caller)
-        async with entrance.admission.intake.open(sender) as open_call:
+        caller = interceptor.enter(context)
+        measured = interceptor.measured(requests, context)
+        sender = interceptor.sender(context, caller)
+        async with interceptor.admission.control.open(sender) as open_call:
             request = await open_call.until_closed(read(measured, open_call))
-            arguments = entrance.arguments(context, caller)
-            answering = entrance.answer(sender, call, request, *arguments)
-            if not entrance.method.submits:
+            arguments = interceptor.arguments(context, caller)
+            answering = interceptor.answer(sender, call, request, *arguments)
+            if not interceptor.method.submits:
                 answering = open_call.until_closed(answering)
-            return entrance.hold(sender, context, await answering)
+            return interceptor.hold(sender, context, await answering)
 
     async def answer(requests: Requests, context: Context) -> bytes:
         try:
             return await handle(requests, context)
         except Exception as error:  # noqa: BLE001 - every failure gets an answer
             refused = _refusal(name, error)
-        return await entrance.refuse(refused, context)
+        return await interceptor.refuse(refused, context)
 
     return answer
 
@@ -355,21 +355,21 @@ async def _next_response(
 
 
 def _answer_stream(
-    name: str, call: Callable[..., Any], entrance: Entrance, read: Read
+    name: str, call: Callable[..., Any], interceptor: Interceptor, read: Read
 ) -> Callable[..., Any]:
     async def answer(requests: Requests, context: Context) -> AsyncIterator[bytes]:
-        refused, submissions = None, _Submissions() if entrance.method.submits else None
+        refused, submissions = None, _Submissions() if interceptor.method.submits else None
         try:
-            caller = entrance.enter(context)
-            measured = entrance.measured(requests, context)
-            sender = entrance.sender(context, caller)
-            intake = entrance.admission.intake
-            async with intake.open(sender, streams=submissions is not None) as open_call:
+            caller = interceptor.enter(context)
+            measured = interceptor.measured(requests, context)
+            sender = interceptor.sender(context, caller)
+            control = interceptor.admission.control
+            async with control.open(sender, streams=submissions is not None) as open_call:
                 if submissions is not None:
                     measured = submissions.until_closed(measured, open_call)
                 request = await open_call.until_closed(read(measured, open_call))
                 async with aclosing(
-                    call(request, *entrance.arguments(context, caller))
+                    call(request, *interceptor.arguments(context, caller))
                 ) as responses:
                     while (
                         response := await (
@@ -379,7 +379,7 @@ def _answer_stream(
                         )
                     ) is not None:
                         part = _serialized(response)
-                        release = intake.answer(sender, len(part))
+                        release = control.answer(sender, len(part))
                         try:
                             yield part
                         finally:
@@ -390,7 +390,7 @@ def _answer_stream(
         except Exception as error:  # noqa: BLE001 - every failure gets an answer
             refused = _refusal(name, error)
         if refused is not None:
-            await entrance.refuse(refused, context, submissions.read if submissions else None)
+            await interceptor.refuse(refused, context, submissions.read if submissions else None)
 
     return answer
 

@@ -22,7 +22,7 @@ from google.protobuf.message import Message
 
 from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.admission_control import CallSender
 
 THREADS: Final = 4
 SECONDS_MAX: Final = 10.0

@@ -32,9 +32,9 @@ from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
 from twinledger.node.certifying.pauses import Pauses
 from twinledger.node.certifying.queries import HeadQueries
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
-from twinledger.node.peers.holding import HURRY_S
+from twinledger.node.peers.coalescing import HURRY_S
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.mark import HeadMark, SignedMark
@@ -107,7 +107,7 @@ class Heads:
     witness: OwnWitness
     threads: HeadThreads
     network: HeadNetwork
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     sign_again_s: float
     set_number: int
     """The number of the witness set after the newest executed block."""
@@ -227,8 +227,8 @@ class Heads:
     async def _hurry_when_wanted(self) -> None:
         """Keeps all nodes from pausing while callers of this one wait for certificates."""
         while True:
-            await self.feed.certificate_wanted.wait()
-            self.feed.certificate_wanted.clear()
+            await self.notifier.certificate_wanted.wait()
+            self.notifier.certificate_wanted.clear()
             self._hurry()
             for peer in self.network.transport.peers.values():
                 peer.hurry()
@@ -349,7 +349,7 @@ class Heads:
         self._idle_periods, size, own_size = 0, certificate.checkpoint.size, self.keeper.own.size
         if self._waiting is not None and size >= self._waiting[0]:
             self._waiting = (own_size, time.monotonic()) if size < own_size else None
-        self.feed.certify(certificate.checkpoint.height)
+        self.notifier.certify(certificate.checkpoint.height)
 
     # Periodic work.
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.node.peers.holding import HURRY_S
+from twinledger.node.peers.coalescing import HURRY_S
 
 PAUSE_S: Final = 0.2
 

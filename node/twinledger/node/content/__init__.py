@@ -3,7 +3,7 @@
 The ledger says who may hold what; this folder makes the node's content store agree with it. All of
 it follows from the state, never from blocks, and no fault here stops the node or delays consensus.
 
-Read in this order: `permits` (who may stage, read and fetch), `holdings` (the store as the event
-loop uses it, with its bounds), `staging` (content from a client), `transfers` (content between
-nodes, and its destruction), `alarms`.
+Read in this order: `authorization` (who may stage, read and fetch), `holdings` (the store as the
+event loop uses it, with its bounds), `staging` (content from a client), `transfers` (content
+between nodes, and its destruction), `alarms`.
 """

@@ -18,9 +18,9 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
+from twinledger.node.content.authorization import require_peer
 from twinledger.node.content.channels import HolderChannels, Lane
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.content.permits import require_peer
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Item
 from twinledger.twins.content.records import find_content, find_version
@@ -154,8 +154,8 @@ class Fetcher:
     async def _require_permit(self, copying: Copying) -> None:
         """Checks after every block that this member may still hold the version."""
         holdings = self.holdings
-        if copying.permitted_at != holdings.feed.height:
-            copying.permitted_at = holdings.feed.height
+        if copying.permitted_at != holdings.notifier.height:
+            copying.permitted_at = holdings.notifier.height
             await holdings.check(copying.reference.member, partial(self._permit, copying))
 
     def _permit(self, copying: Copying, state: ChainReader) -> None:
@@ -194,7 +194,7 @@ class Fetcher:
         holdings, reference = self.holdings, copying.reference
         first = damaged[0] if damaged else copying.chunks
         read = ReadContentRequest(
-            reference=reference.to_message(), first_chunk=first, min_height=holdings.feed.height
+            reference=reference.to_message(), first_chunk=first, min_height=holdings.notifier.height
         )
         request = FetchContentRequest(hello=self.hello(), read=read)
         stream = self.channels.stream(copying.source, request, FetchContentResponse)

@@ -16,12 +16,12 @@ from weakref import WeakValueDictionary
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.calls.readers import ReaderThreads
 from twinledger.node.clock import Clock
 from twinledger.node.content.alarms import ContentAlarms
-from twinledger.node.content.permits import require_peer
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.content.authorization import require_peer
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -54,7 +54,7 @@ class Holdings:
     member: MemberName
     """The member that runs this node."""
     store: ContentStore
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     reads: ReadHeights
     clock: Clock
     threads: ReaderThreads
@@ -93,8 +93,8 @@ class Holdings:
         Raises:
             LedgerError: NO_LEADER, OVERLOADED, HEIGHT_NOT_REACHED or STOPPING.
         """
-        await self.feed.reached_within(max(min_height, await self.reads.height()), _CATCH_UP_S)
-        return self.feed.height
+        await self.notifier.reached_within(max(min_height, await self.reads.height()), _CATCH_UP_S)
+        return self.notifier.height
 
     @contextmanager
     def stream(self, party: Hashable) -> Iterator[None]:

@@ -23,12 +23,12 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.content.reference import Reference, is_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.calls.cpu_quota import CpuQuota
 from twinledger.node.calls.readers import lift_limits
-from twinledger.node.calls.shares import Shares
-from twinledger.node.content.chores import Chores, succeeds
 from twinledger.node.content.fetching import Fetcher
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.content.surveying import Survey, TwinPath
+from twinledger.node.content.retry_queue import RetryQueue, succeeds
+from twinledger.node.content.store_diff import StoreDiff, TwinPath
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Listing
 from twinledger.twins.content.records import (
@@ -81,10 +81,10 @@ class Reconciler:
     ) -> None:
         """`surveyed` is called with each record whose holders may have changed."""
         self._holdings, self._fetcher, self._surveyed = holdings, fetcher, surveyed
-        self._reviews = Chores(self._review, workers_each=2)
-        self._paths = Chores(self._fetch_path, workers_each=2)
-        self._versions = Chores(self._fetch_version, workers_each=4)
-        self._shares = Shares()
+        self._reviews = RetryQueue(self._review, workers_each=2)
+        self._paths = RetryQueue(self._fetch_path, workers_each=2)
+        self._versions = RetryQueue(self._fetch_version, workers_each=4)
+        self._quota = CpuQuota()
         self._written: dict[bytes, None] = {}
         self._wake = asyncio.Event()
         self._pass_due = asyncio.Event()
@@ -113,27 +113,27 @@ class Reconciler:
                 self._pass_due.set()
             self._wake.set()
 
-    async def tidy(self, path: TwinPath, party: str) -> Survey:
+    async def tidy(self, path: TwinPath, party: str) -> StoreDiff:
         """Destroys what must go at a path, if it can, and has what is missing fetched.
 
         Returns:
             A survey made afterwards.
         """
         now_us = self._holdings.clock.now_us()
-        survey = await self._survey(path, party, now_us)
+        diff = await self._diff(path, party, now_us)
         failed, again = 0, True
-        while again and not survey.tidy:
-            due, failed = len(survey.erased), await self._destroy(survey.erased, party)
-            if survey.unwanted and await succeeds(self._confirm_fresh()):
-                fresh = await self._survey(path, party, now_us, survey.unwanted)
+        while again and not diff.tidy:
+            due, failed = len(diff.erased), await self._destroy(diff.erased, party)
+            if diff.unwanted and await succeeds(self._confirm_fresh()):
+                fresh = await self._diff(path, party, now_us, diff.unwanted)
                 due += len(fresh.erased + fresh.unwanted)
                 failed += await self._destroy(fresh.erased + fresh.unwanted, party)
-            again = survey.full and due > failed
-            survey = await self._survey(path, party, now_us)
+            again = diff.full and due > failed
+            diff = await self._diff(path, party, now_us)
         self._note_undestroyed(path, failed)
-        if survey.content is not None and (survey.missing or path in self.shortfalls):
-            self._paths.add(_fetching(survey.content.provider, path.path), path)
-        return survey
+        if diff.content is not None and (diff.missing or path in self.shortfalls):
+            self._paths.add(_fetching(diff.content.provider, path.path), path)
+        return diff
 
     # Finding the work.
 
@@ -230,17 +230,17 @@ class Reconciler:
 
     async def _review(self, party: str, path: TwinPath) -> bool:
         self._reviewed.pop(path, None)
-        survey = await self.tidy(path, party)
-        if survey.content is not None:
-            self._surveyed(survey.content)
-            self._reviewed[path] = _terms(survey.content)
+        diff = await self.tidy(path, party)
+        if diff.content is not None:
+            self._surveyed(diff.content)
+            self._reviewed[path] = _terms(diff.content)
             if len(self._reviewed) > _REMEMBERED_MAX:
                 self._reviewed.popitem(last=False)
-        return survey.tidy
+        return diff.tidy
 
-    async def _survey(
+    async def _diff(
         self, path: TwinPath, party: str, now_us: int, items: list[Listing] | None = None
-    ) -> Survey:
+    ) -> StoreDiff:
         """Compares a path's items, or only these, with the newest state.
 
         The state is read before the items are listed. An item that is begun later was permitted
@@ -249,9 +249,9 @@ class Reconciler:
         holdings = self._holdings
         damaged, store = frozenset(holdings.damaged), holdings.store
 
-        def survey(state: ChainReader) -> Survey:
+        def diff(state: ChainReader) -> StoreDiff:
             lift_limits()  # or a path with enough versions could never be erased
-            return Survey.of(
+            return StoreDiff.of(
                 state,
                 path,
                 store.items(*path) if items is None else items,
@@ -260,7 +260,7 @@ class Reconciler:
                 now_us=now_us,
             )
 
-        return await self._in_share(party, survey)
+        return await self._in_share(party, diff)
 
     async def _in_share(self, party: str, work: Callable[[ChainReader], Result]) -> Result:
         """Calls a function with the newest state, in the party's share of the CPU."""
@@ -274,11 +274,11 @@ class Reconciler:
             finally:
                 took_s = time.thread_time() - began_s
 
-        await self._shares.turn(NodeId(party), 0)
+        await self._quota.turn(NodeId(party), 0)
         try:
             return await self._holdings.check(party, timed)
         finally:
-            self._shares.take(NodeId(party), took_s)
+            self._quota.take(NodeId(party), took_s)
 
     async def _confirm_fresh(self) -> bool:
         try:
@@ -315,10 +315,10 @@ class Reconciler:
         return True
 
     async def _fetch_path(self, party: str, path: TwinPath) -> bool:
-        survey = await self._survey(path, party, now_us=0)
+        diff = await self._diff(path, party, now_us=0)
         # In random order after the newest, so that versions which are lost hide no others.
-        older = survey.missing[1:]
-        missing, fetched = survey.missing[:1] + random.sample(older, len(older)), 0
+        older = diff.missing[1:]
+        missing, fetched = diff.missing[:1] + random.sample(older, len(older)), 0
         failures = Counter[Code]()
         for reference in missing:
             try:
@@ -328,7 +328,7 @@ class Reconciler:
                 failures[error.code] += 1
                 if failures.total() == _FAILURES_MAX:
                     break
-        lacking = survey.missing_count - fetched
+        lacking = diff.missing_count - fetched
         lost = failures[Code.CONTENT_LOST]
         self._note_shortfall(
             path, Shortfall(lacking - lost, lost, next(iter(failures))) if failures else None

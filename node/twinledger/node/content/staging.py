@@ -15,9 +15,9 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Staged
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
+from twinledger.node.content.authorization import require_staging
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.offering import PROGRESS_S
-from twinledger.node.content.permits import require_staging
 from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Item
@@ -112,7 +112,7 @@ class Staging:
         await self._check_again()
 
     async def _check_again(self) -> None:
-        if self.holdings.feed.height > self._checked_height:
+        if self.holdings.notifier.height > self._checked_height:
             await self.holdings.check(self.caller.sender, self._permit)
 
 

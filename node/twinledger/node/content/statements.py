@@ -18,10 +18,10 @@ from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
 from twinledger.node.calls.methods import error_message
 from twinledger.node.content.channels import HolderChannels, Lane
-from twinledger.node.content.chores import Chores
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.reconciling import Reconciler
-from twinledger.node.content.surveying import TwinPath
+from twinledger.node.content.retry_queue import RetryQueue
+from twinledger.node.content.store_diff import TwinPath
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import Content, Holder, find_content
 from twinledger.twins.reading import find_twin
@@ -44,11 +44,11 @@ class Statements:
     reconciler: Reconciler
     hello: Callable[[], PeerHello]
     witness_key: MessageSigner
-    chores: Chores[tuple[TwinPath, MemberName]] = field(init=False)
+    retries: RetryQueue[tuple[TwinPath, MemberName]] = field(init=False)
 
     def __post_init__(self) -> None:
         """Prepares the collecting of confirmations."""
-        self.chores = Chores(self._collect, workers_each=1)
+        self.retries = RetryQueue(self._collect, workers_each=1)
 
     async def own(self, path: TwinPath) -> HolderStatement:
         """Returns this node's statement, after destroying whatever is due.
@@ -60,18 +60,18 @@ class Statements:
         content = await holdings.check(_PARTY, lambda state: find_content(state, *path))
         # Whoever asks: a member could have every other node ask about its own longest path.
         party = f"state/{content.provider if content else ''}"
-        survey = await self.reconciler.tidy(path, party)
-        holder = survey.content.holder(holdings.member) if survey.content else None
+        diff = await self.reconciler.tidy(path, party)
+        holder = diff.content.holder(holdings.member) if diff.content else None
         if holder is None:
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{holdings.member} never held it")
-        shortfall = self.reconciler.shortfalls.get(path) if survey.missing else None
+        shortfall = self.reconciler.shortfalls.get(path) if diff.missing else None
         statement = Statement(
             chain_id=holdings.chain_id,
-            destroyed=holder.asked if survey.tidy else 0,
-            height=survey.height,
-            holds=survey.holds,
+            destroyed=holder.asked if diff.tidy else 0,
+            height=diff.height,
+            holds=diff.holds,
             member=holdings.member,
-            missing=survey.missing_count,
+            missing=diff.missing_count,
             path=path.path,
             problem=str(shortfall.problem) if shortfall else "",
             time_us=holdings.clock.now_us(),
@@ -91,7 +91,7 @@ class Statements:
         for holder in content.holders:
             if holder.asked and holder.member != self.holdings.member:
                 path = TwinPath(content.twin_id, content.path)
-                self.chores.add(holder.member, (path, holder.member))
+                self.retries.add(holder.member, (path, holder.member))
 
     async def _answer(self, path: TwinPath, holder: Holder) -> HolderAnswer:
         answer = HolderAnswer(member=holder.member)
@@ -118,7 +118,7 @@ class Statements:
         if self.channels.consortium().member(member) is None:
             raise LedgerError(Code.READER_LEFT, member)
         about = GetContentStatusRequest(
-            twin_id=path.twin_id, path=path.path, min_height=holdings.feed.height
+            twin_id=path.twin_id, path=path.path, min_height=holdings.notifier.height
         )
         async with self.channels.lane(member, Lane.STATEMENT):
             request = GetStatementRequest(hello=self.hello(), about=about)

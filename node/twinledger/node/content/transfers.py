@@ -1,8 +1,8 @@
 """Moves content between nodes, and destroys it. The services call this module.
 
 Behind it, in the order of reading: `channels` (calls to other holders), `offering` (staged content
-to them), `fetching` (content from them), `surveying` (store against state), `reconciling` (the
-background work, queued in `chores`) and `statements`.
+to them), `fetching` (content from them), `store_diff` (store against state), `reconciling` (the
+background work, queued in `retry_queue`) and `statements`.
 """
 
 import asyncio
@@ -58,7 +58,7 @@ class Transfers:
         try:
             await self.reconciler.run()
         finally:
-            await self.statements.chores.close()
+            await self.statements.retries.close()
             await cancel_and_wait(*self._urgent.values())
             await self._channels.close()
 
@@ -83,7 +83,9 @@ class Transfers:
         offering = Offering(
             channels=self._channels,
             request=lambda: OfferContentRequest(
-                hello=self._hello(), content=staged.to_message(), min_height=holdings.feed.height
+                hello=self._hello(),
+                content=staged.to_message(),
+                min_height=holdings.notifier.height,
             ),
             lane=Lane.OFFER_FILE if reference.is_file else Lane.OFFER_VALUE,
             chunk_count=item.header.chunk_count,

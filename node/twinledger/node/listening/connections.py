@@ -10,7 +10,7 @@ A gRPC thread reads one connection for as long as data arrives, and there are on
 as cores, or four. Nothing limits frames that belong to no call (PING, SETTINGS, ...). Four
 connections full of them would delay the messages of other nodes until those elect another leader.
 So a caller that sends much more than its calls explain is disconnected at once. Its address is
-barred too (`barring`), or it would be back within milliseconds. Bytes are counted per address, or
+barred too (`ban_list`), or it would be back within milliseconds. Bytes are counted per address, or
 it would switch connections before any one had carried too much.
 
 gRPC does not expose its connections, so they are looked up among the process's open files. Each is
@@ -38,7 +38,7 @@ from urllib.parse import unquote
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
-from twinledger.node.listening.barring import Address, Barring, keep_out
+from twinledger.node.listening.ban_list import Address, BanList, keep_out
 from twinledger.node.listening.channelz import certificates_of
 
 _FILES: Final = Path("/proc/self/fd")
@@ -395,7 +395,7 @@ class ConnectionWatch:
     _report_at_s: dict[str, float] = field(default_factory=dict)
     _blind: bool = False
     _floods: Floods = field(default_factory=Floods)
-    _barring: Barring = field(default_factory=Barring)
+    _ban_list: BanList = field(default_factory=BanList)
     _kept_out: dict[str, frozenset[bytes]] = field(default_factory=dict)
     """The networks that the kernel filters on each port."""
     _kept_out_s: float = 0.0
@@ -412,7 +412,7 @@ class ConnectionWatch:
 
     def warnings(self) -> list[str]:
         """Returns warnings that name flooders, and ports that are more than half full."""
-        lately = self._barring.lately(time.monotonic())[-_FLOODERS_NAMED:]
+        lately = self._ban_list.lately(time.monotonic())[-_FLOODERS_NAMED:]
         return [
             f"The port of {address[0]} is flooded by {self._flooders[address]}."
             for address in lately
@@ -470,13 +470,13 @@ class ConnectionWatch:
         """Bars the addresses of flooders, and names the flooders where possible."""
         now_s = time.monotonic()
         for each in flooding:
-            self._barring.bar(each.address, now_s)
+            self._ban_list.bar(each.address, now_s)
             certificate = certificates.get(each.peer)
             if certificate is not None:
                 self._flooders[each.address] = f"{self.note_flood(certificate)} from {each.host}"
             else:
                 self._flooders.setdefault(each.address, each.host)
-        self._flooders = {each: self._flooders[each] for each in self._barring.lately(now_s)}
+        self._flooders = {each: self._flooders[each] for each in self._ban_list.lately(now_s)}
         self._report("a port is flooded: disconnected the flooder", list(flooding))
 
     def _left_of_barred(self, connections: Iterable[Connection]) -> set[Connection]:
@@ -492,7 +492,7 @@ class ConnectionWatch:
         It repeats this once a second, because a port may have a new server.
         """
         now_s = time.monotonic()
-        every = {port.name: self._barring.barred(port.name, now_s) for port in self.ports}
+        every = {port.name: self._ban_list.barred(port.name, now_s) for port in self.ports}
         barred = {name: networks for name, networks in every.items() if networks}
         soon = now_s < self._kept_out_s + _KEEP_OUT_EVERY_S
         if barred == self._kept_out and (soon or not (barred or self._filter_failed)):

@@ -11,8 +11,8 @@ dies. So when a port needs other credentials, a new server takes it over:
        that are just arriving.
     3. Previous servers are stopped when there are too many. Their clients then reconnect.
 
-gRPC counts connections and calls per server. `ConnectionWatch` and `Intake` count them per port,
-across its servers.
+gRPC counts connections and calls per server. `ConnectionWatch` and `AdmissionControl` count them
+per port, across its servers.
 """
 
 import asyncio
@@ -30,11 +30,11 @@ import grpc
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import ANSWER_BYTES_MAX, Credential
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import MAX_OPEN_CALLS
+from twinledger.node.calls.admission_control import MAX_OPEN_CALLS
 from twinledger.node.listening.connections import Port, listening_sockets
 
 _MAX_CALLS: Final = 2 * MAX_OPEN_CALLS
-"""The limit at which gRPC itself refuses calls silently. `Intake` refuses long before."""
+"""The limit at which gRPC itself refuses calls silently. `AdmissionControl` refuses long before."""
 
 _OPTIONS: Final = (
     ("grpc.max_send_message_length", ANSWER_BYTES_MAX),

@@ -20,7 +20,7 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
@@ -165,7 +165,7 @@ class LeaderWatch:
     node_id: NodeId
     replica: Replica
     pool: Pool
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     alarm: OrderAlarm
     clock: ClockAlarm
     now_s: Callable[[], float] = time.monotonic
@@ -202,7 +202,7 @@ class LeaderWatch:
             self.pool.oldest,
             nodes=len(core.configuration.voters),
             committed=core.commit,
-            executed=self.feed.height,
+            executed=self.notifier.height,
         )
         withheld = self._withheld()
         if withheld and self._withheld_from != self.replica.leadership:

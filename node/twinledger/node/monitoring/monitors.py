@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.monitoring.clock_watch import ClockWatch
-from twinledger.node.monitoring.duties import Duties
+from twinledger.node.monitoring.drain import Drain
 from twinledger.node.monitoring.leader_watch import LeaderWatch
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.monitoring.validity import ValidityWatch
@@ -58,7 +58,7 @@ class Monitors:
 
     disk: DiskWatch
     clocks: ClockWatch
-    duties: Duties
+    drain: Drain
     leader: LeaderWatch
     shutting_out: ShuttingOut
     validity: ValidityWatch = field(default_factory=ValidityWatch)
@@ -69,9 +69,9 @@ class Monitors:
         self.clocks.look()
         if not records.insecure:
             self.validity.look(records.own, now_us)
-        self.duties.look()
+        self.drain.look()
         self.shutting_out.look()
 
     def refusal(self) -> LedgerError | None:
         """Returns why the node accepts no transactions now, or None if it does."""
-        return self.duties.refusal() or self.disk.refusal()
+        return self.drain.refusal() or self.disk.refusal()

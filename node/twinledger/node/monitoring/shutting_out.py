@@ -19,7 +19,7 @@ from twinledger.files import durable
 from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.monitoring.duties import lacking_majority
+from twinledger.node.monitoring.drain import lacking_majority
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.storage.chain.store import ChainStore

@@ -7,11 +7,11 @@ Read in the order that a transaction travels:
 
 1. `submission` admits it, after `preparation` has parsed it and verified its signatures, and
    `screening` has found no private value in it. `lag` says when that needs a newer state.
-2. `pool` holds it; `turns` shares the pool and the threads fairly.
+2. `pool` holds it; `fair_queue` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block.
 4. `replica` runs the consensus core against the log and the peers.
 5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
-6. `feed` wakes the callers who wait for it.
+6. `commit_notifier` wakes the callers who wait for it.
 
 Beside that path: `reads` (linearizable reads), `reconfiguration` (changes of the voters) and `bans`
 (leaders that this node no longer follows).

@@ -28,7 +28,7 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.turns import Account, Turns
+from twinledger.node.ordering.fair_queue import Account, FairQueue
 
 RETRY_AFTER_FULL_US: Final = 200_000
 WORK_MAX: Final = 5_000_000
@@ -135,9 +135,9 @@ class Pool:
     """For accounts that use a part, the part that their latest transaction needed."""
     _by_expiry: list[tuple[int, TransactionId]] = field(default_factory=list)
     """A heap. Settled transactions stay in it until they make up half of it."""
-    _unhanded: Turns[TransactionId] = field(default_factory=lambda: Turns(_TURN))
+    _unhanded: FairQueue[TransactionId] = field(default_factory=lambda: FairQueue(_TURN))
     """The transactions that have not been handed to the current leadership."""
-    _refused: Turns[TransactionId] = field(default_factory=lambda: Turns(_TURN))
+    _refused: FairQueue[TransactionId] = field(default_factory=lambda: FairQueue(_TURN))
     """The same, for identities with a pending transaction that this leadership refused."""
     _leadership: tuple[int, str] | None = None
     _next: dict[Hashable, dict[Hashable, float]] = field(default_factory=dict)
@@ -270,7 +270,7 @@ class Pool:
         if leadership == self._leadership:
             return
         self._leadership = leadership
-        self._unhanded, self._refused = Turns(_TURN), Turns(_TURN)
+        self._unhanded, self._refused = FairQueue(_TURN), FairQueue(_TURN)
         for pending in self._pending.values():
             self._unhanded.add(pending.account, pending.id)
 

@@ -22,7 +22,7 @@ from weakref import ref
 
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.limits import Limits
-from twinledger.node.ordering.turns import Account, Turns
+from twinledger.node.ordering.fair_queue import Account, FairQueue
 
 CHUNK = 32
 """The most transactions that a thread takes at a time: enough to make the hand-over cheap."""
@@ -90,7 +90,7 @@ class Preparation:
     """The transactions that wait for a thread. They take only their raw bytes, which open calls and
     blocks hold anyway. They are never evicted, or they would be prepared twice.
     """
-    _turns: Turns[_Chunk] = field(default_factory=lambda: Turns(_TURN))
+    _turns: FairQueue[_Chunk] = field(default_factory=lambda: FairQueue(_TURN))
     _waiting: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)
     """The chunks that wait for a thread, by their future."""
     _submitted: int = 0

@@ -30,7 +30,7 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import WORK_MAX, Pending, Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.screening import Screening
@@ -179,7 +179,7 @@ class Proposer:
     pool: Pool
     replica: Replica
     limits: Callable[[], Limits]
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     screening: Screening
     recheck_refused: Callable[[Sequence[Pending]], Awaitable[None]]
     """Settles the transactions that the leader refused and that this node now refuses too."""
@@ -203,7 +203,7 @@ class Proposer:
     _travel_timer: asyncio.TimerHandle | None = None
 
     def __post_init__(self) -> None:
-        self.burst = Burst(self.wake, lambda: self.replica.core.commit > self.feed.height)
+        self.burst = Burst(self.wake, lambda: self.replica.core.commit > self.notifier.height)
 
     def wake(self) -> None:
         """Called when a transaction arrived, a block was executed, or the leadership changed."""
@@ -268,7 +268,7 @@ class Proposer:
             self.replica.advance()
 
     def _has_room(self) -> bool:
-        executed, leadership = self.feed.height, self.pool.leadership
+        executed, leadership = self.notifier.height, self.pool.leadership
         self._in_flight = [
             block
             for block in self._in_flight

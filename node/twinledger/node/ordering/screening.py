@@ -32,12 +32,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account, Line
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, MAX_INLINE_BYTES, Preparation
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.replica import Replica
-from twinledger.node.ordering.turns import Account, Line
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
 from twinledger.twins.exposure import (
@@ -110,7 +110,7 @@ class Screening:
     chain: ChainStore
     pool: Pool
     preparation: Preparation
-    feed: "Feed[object]"
+    notifier: "CommitNotifier[object]"
     replica: Replica
     reads: ReadHeights
     progress: Progress = field(default_factory=Progress)
@@ -192,7 +192,7 @@ class Screening:
                 elif waiting := self.pool.get(transaction_id):
                     self.pool.remove(transaction_id)
                     self.preparation.forget([waiting.raw])
-                    self.feed.settle(transaction_id, refusal)
+                    self.notifier.settle(transaction_id, refusal)
             await asyncio.sleep(0)
         return unjudged
 
@@ -263,7 +263,7 @@ class Screening:
             height = max(replica.core.commit, replica.first_index_led)
         else:
             height = await self.reads.height()
-        await self.feed.reached_within(height, _CATCH_UP_S)
+        await self.notifier.reached_within(height, _CATCH_UP_S)
 
     def _judge(self, suspects: Sequence[Prepared], now_us: int) -> Refusals:
         """Executes each that is still suspect as the only one of the next block, in a thread."""

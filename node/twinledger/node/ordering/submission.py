@@ -28,12 +28,12 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.receipt import Receipt, Refusal, refusals_by_index
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account, Line, in_pieces
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.screening import Refusals, Screening
-from twinledger.node.ordering.turns import Account, Line, in_pieces
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
@@ -162,7 +162,7 @@ class Submission:
     chain: ChainStore
     pool: Pool
     preparation: Preparation
-    feed: "Feed[Outcome]"
+    notifier: "CommitNotifier[Outcome]"
     proposer: Proposer
     screening: Screening
     limits: Callable[[], Limits]
@@ -259,7 +259,7 @@ class Submission:
         committed, led = replica.core.commit, replica.first_index_led if replica.leads else 0
         prepared = await self.preparation.prepared(raws, Account(follower, follower))
         is_copy = any(map(self._waits_as_another_copy, prepared))
-        await self.feed.reached(max(committed, led) if is_copy else led)
+        await self.notifier.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
         async with self._locating.following(_ids(prepared)) as locations:
             exposing = await self.screening.refusals(_new(prepared, locations), follower)
@@ -316,7 +316,7 @@ class Submission:
         refusals = refusals_by_index(execution.refusals)
         async for transaction_id, index in in_pieces(execution.consumed):
             reasons, waiting = refusals.pop(index, ()), self.pool.get(transaction_id)
-            if waiting is None or not self.feed.is_awaited(transaction_id):
+            if waiting is None or not self.notifier.is_awaited(transaction_id):
                 self.pool.remove(transaction_id)  # another node's client waits for it, if any
                 continue
             receipt = execution.receipts[index]
@@ -446,7 +446,7 @@ class Submission:
             self._expired[pending.id] = None
             if len(self._expired) > _EXPIRED_KEPT:
                 self._expired.popitem(last=False)
-        self.feed.settle(pending.id, outcome)
+        self.notifier.settle(pending.id, outcome)
 
 
 def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:

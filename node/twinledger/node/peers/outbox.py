@@ -12,7 +12,7 @@ from typing import Final
 from twinledger.consensus import Message
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX
-from twinledger.node.peers.holding import Holding
+from twinledger.node.peers.coalescing import Coalescer
 from twinledger.v1.peer_service_pb2 import (
     ConsensusBatch,
     ConsensusMessage,
@@ -31,13 +31,13 @@ class Outbox:
     """The queues in front of the stream to one peer.
 
     Attributes:
-        holding: Takes the consensus messages, and queues each unless a later one replaces it.
+        coalescer: Takes the consensus messages, and queues each unless a later one replaces it.
         filled: Set when something is added; the stream clears it before it waits.
     """
 
     def __init__(self, lost: Callable[[], None]) -> None:
         """Calls `lost` for each consensus message that finds the queue full."""
-        self.holding: Final = Holding(self._add_message)
+        self.coalescer: Final = Coalescer(self._add_message)
         self.filled: Final = asyncio.Event()
         self._lost = lost
         self._messages = deque[ConsensusMessage]()  # encoded, so that their full size is counted
@@ -102,7 +102,7 @@ class Outbox:
 
     def clear(self) -> None:
         """Drops everything that is held or queued."""
-        self.holding.reset()
+        self.coalescer.reset()
         self._messages.clear()
         self._message_bytes = 0
         self._cosignatures.clear()

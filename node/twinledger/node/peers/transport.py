@@ -137,7 +137,7 @@ class Peer:
 
     def send(self, message: Message) -> None:
         """Queues a message, or drops it if the queue is full."""
-        self.outbox.holding.send(message)
+        self.outbox.coalescer.send(message)
 
     def heard(self) -> None:
         """Called when the peer has greeted us: it is up, so it is dialled at once."""
@@ -443,7 +443,7 @@ class Transport:
     def announce_at_once(self) -> None:
         """Holds back no commit from any peer for a while: a certificate needs them to execute."""
         for peer in self.peers.values():
-            peer.outbox.holding.hurry()
+            peer.outbox.coalescer.hurry()
 
     def round_trips(self) -> dict[NodeId, float]:
         """Returns how many seconds a message takes to each connected node and back.

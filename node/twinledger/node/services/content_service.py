@@ -20,10 +20,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, MAX_PAGE, Audience, error_message, rpc
+from twinledger.node.content.authorization import load_content, require_reader
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.content.permits import load_content, require_reader
 from twinledger.node.content.staging import Requests, Staging, next_request
-from twinledger.node.content.surveying import TwinPath
+from twinledger.node.content.store_diff import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import find_content
@@ -82,7 +82,7 @@ class ContentService:
             require_reader(visibility_of(caller, state), reference, holdings.member)
 
         with holdings.stream(sender):
-            await holdings.feed.reached(request.min_height)
+            await holdings.notifier.reached(request.min_height)
             await holdings.check(sender, permit)
             listing = await holdings.run(sender, holdings.store.find, reference)
             if listing is None or not listing.complete:
@@ -108,7 +108,7 @@ class ContentService:
         def open_all(state: ChainReader) -> _Opened:
             return self._open_all(visibility_of(caller, state), references, errors)
 
-        await holdings.feed.reached(request.min_height)
+        await holdings.notifier.reached(request.min_height)
         opened = await holdings.check(caller.sender, open_all)
         if opened.lacking:
             with holdings.stream(caller.sender):
@@ -125,7 +125,7 @@ class ContentService:
         """Returns the statement of each present and former holder."""
         twin_id, path = names.twin_id(request.twin_id), content_path(request.path)
         with self.holdings.stream(caller.sender):
-            await self.holdings.feed.reached(request.min_height)
+            await self.holdings.notifier.reached(request.min_height)
             await self.holdings.check(
                 caller.sender,
                 lambda state: load_content(visibility_of(caller, state), twin_id, path),

@@ -17,14 +17,14 @@ from twinledger.ledger import names
 from twinledger.ledger.content.reference import Reference, Staged, content_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
+from twinledger.node.calls.cpu_quota import CpuQuota
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
-from twinledger.node.calls.shares import Shares
+from twinledger.node.content.authorization import require_offer
 from twinledger.node.content.channels import FIRST_ANSWER_S
 from twinledger.node.content.fetching import Copying
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.offering import PROGRESS_S
-from twinledger.node.content.permits import require_offer
-from twinledger.node.content.surveying import TwinPath
+from twinledger.node.content.store_diff import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.resources import Resources
 from twinledger.node.services.peer_service import recognize
@@ -44,7 +44,7 @@ class HolderService:
     resources: Resources
     holdings: Holdings
     transfers: Transfers
-    shares: Shares = field(default_factory=Shares)
+    quota: CpuQuota = field(default_factory=CpuQuota)
 
     @rpc(Audience.NODES, FIELDS)
     async def offer_content(
@@ -101,10 +101,10 @@ class HolderService:
         self, hello: PeerHello, certificate: bytes | None, min_height: int, *, fresh: bool
     ) -> MemberName:
         """Returns the caller's member, once it is its turn and this node has caught up."""
-        await self.shares.turn(recognize(self.resources, hello, certificate), _CALL_COST_S)
+        await self.quota.turn(recognize(self.resources, hello, certificate), _CALL_COST_S)
         try:
             async with asyncio.timeout(FIRST_ANSWER_S):
-                await (self.holdings.fresh if fresh else self.holdings.feed.reached)(min_height)
+                await (self.holdings.fresh if fresh else self.holdings.notifier.reached)(min_height)
         except TimeoutError:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, "it is still catching up") from None
         return self._member_of(hello, certificate)

@@ -16,10 +16,10 @@ from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
-from twinledger.node.ordering.turns import Account
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, status_message
@@ -47,7 +47,7 @@ class LedgerService:
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["LedgerService"]
 
     submission: Submission
-    feed: Feed[Outcome]
+    notifier: CommitNotifier[Outcome]
     chain: ChainStore
     chain_id: bytes
     reads: ReadHeights
@@ -143,15 +143,15 @@ class LedgerService:
         height = request.from_height
         last = optional(request, "to_height")
         while last is None or height <= last:
-            await self.feed.reached(height)
+            await self.notifier.reached(height)
             yield await self.readers.run(caller.sender, self._streamed, height)
             height += 1
 
     @rpc(Audience.IDENTITIES, FIELDS)
     async def get_head(self, request: pb.GetHeadRequest) -> pb.GetHeadResponse:
         """Returns the newest executed block's header."""
-        await self.feed.reached(request.min_height)
-        header, certificate = self.chain.header(self.feed.height), self.heads.certificate
+        await self.notifier.reached(request.min_height)
+        header, certificate = self.chain.header(self.notifier.height), self.heads.certificate
         return pb.GetHeadResponse(
             chain_id=self.chain_id,
             header=header.encode(),
@@ -183,7 +183,7 @@ class LedgerService:
         is_old = self.heads.certification_waits
         if request.settled and not is_old:
             try:
-                await self._certified(self.feed.height)
+                await self._certified(self.notifier.height)
             except LedgerError:
                 is_old = True
         return await self.readers.run(caller.sender, self._proven, request, caller, is_old)
@@ -191,15 +191,15 @@ class LedgerService:
     def _proven(self, request: pb.ProveRequest, caller: Caller, is_old: bool) -> bytes:
         response = self.proving.prove(request, caller)
         if is_old:
-            response.uncertified_height = self.feed.height
+            response.uncertified_height = self.notifier.height
         return serialized(response)
 
     async def _certified(self, height: int) -> None:
         try:
             async with asyncio.timeout(CERTIFYING_S):
-                await self.feed.certified(height)
+                await self.notifier.certified(height)
         except TimeoutError:
-            newest = self.feed.certified_height
+            newest = self.notifier.certified_height
             detail = f"the members have signed up to block {newest}, not yet block {height}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None
 
@@ -216,8 +216,8 @@ class LedgerService:
         return serialized(pb.StreamBlocksResponse(block=self._block(height)))
 
     def _block(self, height: int) -> block_pb2.Block:
-        if height > self.feed.height:
-            raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.feed.height}")
+        if height > self.notifier.height:
+            raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.notifier.height}")
         return block_message(self.chain.block(height))
 
     def _render(self, caller: Caller, results: list[Result]) -> pb.SubmitStreamResponse:
@@ -236,7 +236,7 @@ class LedgerService:
     def _status(
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
-        return status_message(transaction_id, status, self.feed.certified_height, caller.record)
+        return status_message(transaction_id, status, self.notifier.certified_height, caller.record)
 
 
 def _evidence_response(local: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:

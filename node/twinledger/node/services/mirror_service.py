@@ -17,12 +17,12 @@ from twinledger.ledger.heads.cosignature import log_line
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.receipt import encode_refusals
+from twinledger.node.calls.admission_control import Gate
 from twinledger.node.calls.authentication import Caller
-from twinledger.node.calls.intake import Gate
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.snapshots.archive import Archive
 from twinledger.storage.chain.changed_records import read_part
@@ -62,7 +62,7 @@ class MirrorService:
 
     member: str
     chain: ChainStore
-    feed: Feed[Outcome]
+    notifier: CommitNotifier[Outcome]
     heads: Heads
     log_key: MessageSigner
     archive: Archive
@@ -77,15 +77,15 @@ class MirrorService:
         """Yields certified blocks in order, and follows the chain."""
         position = _Position(request.from_height)
         while True:
-            newest = min(self.feed.certified_height, self.feed.height)
+            newest = min(self.notifier.certified_height, self.notifier.height)
             message, position = await self.readers.run(
                 caller.sender, self._next_blocks, position, newest, self.heads.certificate
             )
             yield message
             if position.height > newest:
                 await asyncio.sleep(GATHER_S)
-            await self.feed.reached(position.height)
-            await self.feed.certified(position.height, hurry=False)
+            await self.notifier.reached(position.height)
+            await self.notifier.certified(position.height, hurry=False)
 
     def _next_blocks(
         self, position: _Position, newest: int, certificate: Certificate | None
@@ -140,7 +140,7 @@ class MirrorService:
     async def _certified(self, height: int) -> None:
         try:
             async with asyncio.timeout(CERTIFYING_S):
-                await self.feed.certified(height)
+                await self.notifier.certified(height)
         except TimeoutError:
             detail = f"the members have not yet signed block {height}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None

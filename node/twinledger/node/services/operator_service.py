@@ -17,7 +17,7 @@ from twinledger.node.listening.connections import ConnectionWatch
 from twinledger.node.monitoring import validity
 from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
 from twinledger.node.monitoring.monitors import Monitors
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
@@ -43,7 +43,7 @@ class OperatorService:
     resources: Resources
     replica: Replica
     pool: Pool
-    feed: Feed[Outcome]
+    notifier: CommitNotifier[Outcome]
     monitors: Monitors
     connections: ConnectionWatch
     heads: Heads
@@ -56,7 +56,7 @@ class OperatorService:
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
         """Returns the node's state."""
         core = self.replica.core
-        header = self.resources.stores.chain.header(self.feed.height)
+        header = self.resources.stores.chain.header(self.notifier.height)
         response = pb.GetStatusResponse(
             node_id=self.resources.folder.node_id,
             member=self.resources.member,
@@ -92,7 +92,7 @@ class OperatorService:
         if request.call:
             self.monitors.leader.call()
         else:
-            await self.monitors.duties.transfer(NodeId(request.to) if request.to else None)
+            await self.monitors.drain.transfer(NodeId(request.to) if request.to else None)
         core = self.replica.core
         callers = sorted(self.monitors.leader.callers())
         return pb.TransferLeadershipResponse(
@@ -103,10 +103,10 @@ class OperatorService:
     async def drain(self, request: pb.DrainRequest) -> pb.DrainResponse:
         """Stops accepting writes, or accepts them again."""
         if request.undo:
-            self.monitors.duties.undo()
+            self.monitors.drain.undo()
         else:
-            self.monitors.duties.drain()
-        return pb.DrainResponse(waits_for=self.monitors.duties.waits_for())
+            self.monitors.drain.begin()
+        return pb.DrainResponse(waits_for=self.monitors.drain.waits_for())
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def shut_out(self, request: pb.ShutOutRequest) -> pb.ShutOutResponse:
@@ -167,7 +167,7 @@ class OperatorService:
 
     def _warnings(self, block_time_us: int) -> list[str]:
         consortium, clock = load_consortium(self.resources.stores.chain), self.replica.clock
-        refusals = (self.monitors.duties.refusal(), self.monitors.disk.refusal())
+        refusals = (self.monitors.drain.refusal(), self.monitors.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
         if self.replica.core.leader is None:
             warnings.append(

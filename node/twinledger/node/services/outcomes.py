@@ -19,6 +19,7 @@ from typing import Final, Self
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.submission import (
     Outcome,
     Settled,
@@ -26,7 +27,6 @@ from twinledger.node.ordering.submission import (
     SubmissionStatus,
     Waiting,
 )
-from twinledger.node.ordering.turns import Account
 from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -54,7 +54,7 @@ class Outcomes:
 
     def __init__(self, submission: Submission, settle: Settle, caller: Account) -> None:
         self._submission = submission
-        self._feed = submission.feed
+        self._notifier = submission.notifier
         self._settle = settle
         self._caller = caller
         self._offered = deque[_Offered]()
@@ -74,9 +74,9 @@ class Outcomes:
         self._submission.pool.release(self._caller, sum(part for *_, part in self._offered))
         self._offered.clear()
         for transaction_id, notify in self._subscribed.values():
-            self._feed.unsubscribe(transaction_id, notify)
+            self._notifier.unsubscribe(transaction_id, notify)
         for height, certified in self._certifying.values():
-            self._feed.forget_certified(height, certified)
+            self._notifier.forget_certified(height, certified)
 
     def offer(self, raws: Sequence[bytes], first: int, wait_for: int) -> None:
         """Queues for `admit` the transactions that get room in the pool, and refuses the rest.
@@ -216,7 +216,7 @@ class Outcomes:
     def _deliver(self, result: Result, wait_for: int) -> None:
         """Delivers an outcome, after its certification if the caller asked for that."""
         sequence, _, outcome = result
-        certified = self._feed.certified_height
+        certified = self._notifier.certified_height
         if (
             wait_for != pb.WAIT_FOR_CERTIFIED
             or not isinstance(outcome, Settled)
@@ -231,7 +231,7 @@ class Outcomes:
             self._changed.set()
 
         self._certifying[sequence] = outcome.height, notify
-        self._feed.when_certified(outcome.height, notify)
+        self._notifier.when_certified(outcome.height, notify)
 
     def _subscribe(self, sequence: int, transaction_id: TransactionId, wait_for: int) -> None:
         def notify(outcome: Outcome) -> None:
@@ -240,4 +240,4 @@ class Outcomes:
             self._changed.set()
 
         self._subscribed[sequence] = (transaction_id, notify)
-        self._feed.subscribe(transaction_id, notify)
+        self._notifier.subscribe(transaction_id, notify)

@@ -6,8 +6,8 @@ node must present a certificate of its record, which is checked at the hello and
 If a change of its record invalidates the certificate, its streams are closed at once.
 
 Whatever a peer sends, the worst result is that its own call or stream ends. Each peer may have one
-stream, two snapshot downloads, and its share of this node's CPU time (`calls.shares`). A peer that
-breaks the protocol is named in the log and in this node's status.
+stream, two snapshot downloads, and its share of this node's CPU time (`calls.cpu_quota`). A peer
+that breaks the protocol is named in the log and in this node's status.
 """
 
 import asyncio
@@ -37,10 +37,10 @@ from twinledger.consensus import (
 from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.node.calls.intake import CallSender, Closable, Gate
+from twinledger.node.calls.admission_control import CallSender, Closable, Gate
+from twinledger.node.calls.cpu_quota import CpuQuota
 from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized, take_at_most
-from twinledger.node.calls.shares import Shares
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.proposer import FORWARD_BYTES
 from twinledger.node.ordering.replica import Replica
@@ -135,12 +135,12 @@ class PeerService:
     """Decodes large messages, so that they do not block the event loop."""
     readers: ReaderThreads
     greeting_s: float = GREETING_S
-    stream_shares: Shares = field(default_factory=Shares)
-    question_shares: Shares = field(default_factory=Shares)
+    stream_quota: CpuQuota = field(default_factory=CpuQuota)
+    query_quota: CpuQuota = field(default_factory=CpuQuota)
     """The shares for greetings and expensive consensus messages."""
-    call_shares: Shares = field(default_factory=Shares)
+    call_quota: CpuQuota = field(default_factory=CpuQuota)
     """The shares for calls. They are separate, so a peer's clients cannot stall consensus."""
-    refusal_shares: Shares = field(default_factory=Shares)
+    refusal_quota: CpuQuota = field(default_factory=CpuQuota)
     _streams: "set[_Stream]" = field(default_factory=set)
     _fetches: defaultdict[NodeId, Gate] = field(
         default_factory=lambda: defaultdict(lambda: Gate(FETCHES_MAX))
@@ -181,7 +181,7 @@ class PeerService:
         certificate: bytes | None,
     ) -> None:
         async for request in requests:
-            await self._turn(self.stream_shares, sender, _cost_s(request))
+            await self._turn(self.stream_quota, sender, _cost_s(request))
             self.resources.records.check(sender, certificate)
             await self._take_request(sender, request)
 
@@ -194,8 +194,8 @@ class PeerService:
         except TimeoutError:
             raise LedgerError(Code.REQUEST_TIMEOUT, "a stream begins with a greeting") from None
 
-    async def _turn(self, shares: Shares, node: NodeId, work_s: float) -> None:
-        if await shares.turn(node, work_s):
+    async def _turn(self, quota: CpuQuota, node: NodeId, work_s: float) -> None:
+        if await quota.turn(node, work_s):
             self._note_excess(node)
 
     def _note_excess(self, node: NodeId) -> None:
@@ -209,17 +209,17 @@ class PeerService:
         """Accepts transactions that a follower's clients submitted."""
         follower = recognize(self.resources, request.hello, certificate)
         if follower in self.replica.transport.peers:  # its clients wait for their outcomes
-            self.replica.transport.peers[follower].outbox.holding.hurry()
+            self.replica.transport.peers[follower].outbox.coalescer.hurry()
         most = [max(_REFUSED_COST_S, _REFUSED_BYTE_COST_S * len(r)) for r in request.transactions]
         async with self._forwarding[follower]:
-            await self._turn(self.call_shares, follower, sum(most))
+            await self._turn(self.call_quota, follower, sum(most))
             refusals = await self.submission.take_forwarded(request.transactions, follower)
         costs = [_TAKEN_COST_S] * len(most)
         for position, error in refusals:
             # A follower cannot know that the pool is full.
             full = error.code is Code.POOL_FULL
             costs[position] = _REFUSED_COST_S if full else most[position]
-        self.call_shares.take(follower, sum(costs) - sum(most))
+        self.call_quota.take(follower, sum(costs) - sum(most))
         return pb.ForwardTransactionsResponse(
             refusals=[
                 pb.ForwardRefusal(position=position, error=error_message(error))
@@ -299,11 +299,11 @@ class PeerService:
                 took_s = time.thread_time() - began_s
 
         async with self._reading[node]:
-            await self._turn(self.call_shares, node, _READ_COST_S)
+            await self._turn(self.call_quota, node, _READ_COST_S)
             try:
                 return await self.readers.run(CallSender(node, node, lambda: None), read)
             finally:
-                self.call_shares.take(node, took_s - _READ_COST_S)
+                self.call_quota.take(node, took_s - _READ_COST_S)
 
     async def refused(self, error: LedgerError, certificate: bytes | None) -> None:
         """Charges a peer for a refused call, and notes a fault if no honest node makes such calls.
@@ -317,7 +317,7 @@ class PeerService:
                 peer.note_fault(error.message)
         # A shut-out or removed node matches no peer, and gets a share of its own.
         caller = callers[0].node_id if callers else NodeId(fingerprint(certificate or b""))
-        await self._turn(self.refusal_shares, caller, _REFUSED_CALL_COST_S)
+        await self._turn(self.refusal_quota, caller, _REFUSED_CALL_COST_S)
 
     @contextmanager
     def _open(self, stream: "_Stream") -> Iterator[None]:
@@ -350,7 +350,7 @@ class PeerService:
     async def _greet(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
         """Admits a peer that opens a stream, unless it reports less progress than before."""
         node_id = recognize(self.resources, hello, certificate)
-        await self._turn(self.question_shares, node_id, _GREETING_COST_S)
+        await self._turn(self.query_quota, node_id, _GREETING_COST_S)
         self.resources.records.check(node_id, certificate)  # it may have been removed meanwhile
         self.resources.check_greeting(node_id, hello)
         return node_id
@@ -417,9 +417,9 @@ class PeerService:
         Later messages of the stream never wait for it. A read request is rescheduled, and any other
         message is dropped, which consensus tolerates.
         """
-        wait_s = self.question_shares.take(sender, 0)
+        wait_s = self.query_quota.take(sender, 0)
         if wait_s <= _READ_DELAY_MAX_S:
-            self.question_shares.take(sender, _EXPENSIVE_COST_S)
+            self.query_quota.take(sender, _EXPENSIVE_COST_S)
             if not wait_s:
                 return True
             if isinstance(message, ReadRequest):
@@ -432,7 +432,7 @@ class PeerService:
         """Decodes blocks, and starts checking the signatures of those to be executed soon."""
         for entry in undecided:
             block = self.replica.blocks.get(entry)
-            if entry.index <= self.submission.feed.height + _PREPARED_AHEAD:
+            if entry.index <= self.submission.notifier.height + _PREPARED_AHEAD:
                 self.submission.preparation.start(block.within(limits))
 
 

@@ -21,7 +21,7 @@ from twinledger.node.calls.methods import (
     rpc,
 )
 from twinledger.node.calls.readers import ReaderThreads, serialized
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
@@ -79,7 +79,7 @@ class TwinService:
 
     chain: ChainStore
     updates: Updates
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     watchers: Watchers
     readers: ReaderThreads
     cursor_every_s: float = _CURSOR_EVERY_S
@@ -87,7 +87,7 @@ class TwinService:
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         """Returns one twin with its properties and relationships."""
-        await self.feed.reached(request.min_height)
+        await self.notifier.reached(request.min_height)
         return await self.readers.run(caller.sender, self._twin, request, caller)
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
@@ -129,7 +129,7 @@ class TwinService:
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
         """Returns the totals of a series."""
-        await self.feed.reached(request.min_height)
+        await self.notifier.reached(request.min_height)
         return await self.readers.run(caller.sender, self._totals, request, caller)
 
     def _totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
@@ -160,7 +160,7 @@ class TwinService:
         position = self._start(request)
         with self.watchers.watching(request.twin_ids, request.prefix) as watcher:
             while True:
-                newest = self.feed.height
+                newest = self.notifier.height
                 watcher.begin()
                 if position.height <= newest:
                     raw, position = await self.readers.run(
@@ -175,7 +175,7 @@ class TwinService:
                     yield pb.WatchResponse(cursor=_cursor_after(sent_height)).SerializeToString()
                 if position.height > newest:
                     updated_at = await watcher.updated(self.cursor_every_s)
-                    position = _Position(updated_at or self.feed.height + 1)
+                    position = _Position(updated_at or self.notifier.height + 1)
 
     def _next(
         self, watcher: Watcher, caller: Caller, position: _Position, newest: int
@@ -228,10 +228,12 @@ class TwinService:
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
-            return _Position(self.feed.height + 1)
+            return _Position(self.notifier.height + 1)
         height, index = request.after.height, request.after.index
-        if height > self.feed.height:
-            raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the newest height is {self.feed.height}")
+        if height > self.notifier.height:
+            raise LedgerError(
+                Code.HEIGHT_NOT_REACHED, f"the newest height is {self.notifier.height}"
+            )
         return _Position(height + 1) if index == WHOLE_BLOCK else _Position(height, index)
 
 

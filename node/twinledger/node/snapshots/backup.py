@@ -14,7 +14,7 @@ from typing import Final
 
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Gate
+from twinledger.node.calls.admission_control import Gate
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.log.records import encode_entry, entry_key

@@ -13,7 +13,7 @@ from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
 from twinledger.mirror.api import events
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.turns import Turns
+from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.web import guard
 
 
@@ -115,13 +115,13 @@ def test_a_stream_outlasts_a_database_that_is_down_for_a_moment(rig: Rig, monkey
 
 
 @pytest.fixture
-def few_streams(rig: Rig, monkeypatch) -> Turns:
-    few = Turns("live streams", 3, 2, waiting_s=0, own_member="utility")
+def few_streams(rig: Rig, monkeypatch) -> ConcurrencyLimiter:
+    few = ConcurrencyLimiter("live streams", 3, 2, waiting_s=0, own_member="utility")
     monkeypatch.setattr(rig.mirror, "streams", few)
     return rig.mirror.streams
 
 
-def test_streams_are_counted_until_their_clients_leave(rig: Rig, few_streams: Turns):
+def test_streams_are_counted_until_their_clients_leave(rig: Rig, few_streams: ConcurrencyLimiter):
     with ExitStack() as stack:
         for _ in range(2):
             stack.enter_context(rig.stream())

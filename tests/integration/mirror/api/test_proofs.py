@@ -14,7 +14,7 @@ from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
 from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.proofs import proving, vouching
+from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql import large_values
@@ -274,25 +274,35 @@ def vouched(rig: Rig, vouch: Any, *arguments: Any, **options: Any) -> Any:
 
 def test_a_page_made_from_tables_that_were_changed_back_since_is_not_proven(rig: Rig, noticed):
     for value in (each for twin in noticed for each in (twin.properties[0], twin.series[0].last)):
-        ask = partial(vouched, rig, vouching.for_value, "p-page", with_author=True)
+        ask = partial(vouched, rig, response_verification.for_value, "p-page", with_author=True)
         other = replace(value.origin, authors=("utility/other",))
         assert ask(value) == ""
         assert ask(replace(value, value=9)) is Code.PROOF_DIFFERS
         assert ask(replace(value, origin=other)) is Code.PROOF_DIFFERS
     (link,), (command,) = noticed[0].outgoing, noticed[1].commands
-    assert vouched(rig, vouching.for_link, link) == ""
-    assert vouched(rig, vouching.for_link, replace(link, version=6)) is Code.PROOF_DIFFERS
-    assert vouched(rig, vouching.for_request, command) == ""
-    assert vouched(rig, vouching.for_request, replace(command, value=6)) is Code.PROOF_DIFFERS
+    assert vouched(rig, response_verification.for_link, link) == ""
+    assert (
+        vouched(rig, response_verification.for_link, replace(link, version=6)) is Code.PROOF_DIFFERS
+    )
+    assert vouched(rig, response_verification.for_request, command) == ""
+    assert (
+        vouched(rig, response_verification.for_request, replace(command, value=6))
+        is Code.PROOF_DIFFERS
+    )
 
 
 def test_a_proof_names_the_part_of_an_answer_that_it_lacks(rig: Rig, noticed):
-    assert "who" in vouched(rig, vouching.for_value, "p-page", noticed[1].series[0].last)
+    assert "who" in vouched(
+        rig, response_verification.for_value, "p-page", noticed[1].series[0].last
+    )
     entry = rig.run(rig.mirror.ask(ADMIN, history.of_version, "p-page", 5))
-    assert "increment" in vouched(rig, vouching.for_update, entry)
+    assert "increment" in vouched(rig, response_verification.for_update, entry)
     for forgery in ({"key": "reported/other"}, {"new": 9}, {"removed": True}):
         changes = (replace(entry.changes[0], **forgery),)
-        assert vouched(rig, vouching.for_update, replace(entry, changes=changes)) == "PROOF_DIFFERS"
+        assert (
+            vouched(rig, response_verification.for_update, replace(entry, changes=changes))
+            == "PROOF_DIFFERS"
+        )
 
 
 def test_a_whole_number_in_a_series_of_doubles_is_no_forgery(rig: Rig):

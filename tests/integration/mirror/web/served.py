@@ -30,8 +30,8 @@ from twinledger.mirror.following.progress import Phase, Progress
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.running import whole_application
 from twinledger.mirror.web import admission, guard, logins, server
+from twinledger.mirror.web.principals import identity_of
 from twinledger.mirror.web.settings import Settings
-from twinledger.mirror.web.visitors import identity_of
 
 PASSWORD = "correct horse battery"
 DEADLINE_S = 120

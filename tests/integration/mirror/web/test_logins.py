@@ -40,7 +40,7 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.explorer import frame
 from twinledger.mirror.web import connections, guard, logins, pages
-from twinledger.mirror.web.limits import Allowance
+from twinledger.mirror.web.limits import TokenBucket
 
 WHO = "/api/probe/identity"
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Site": "none"}
@@ -261,7 +261,7 @@ def test_a_login_that_asks_too_often_is_told_when_to_come_back(served, name, mon
     layer = served.app.middleware_stack
     while not isinstance(layer, guard.Guard):
         layer = layer.app
-    monkeypatch.setattr(layer, "_requests", Allowance(2, 3600, lambda: 0))
+    monkeypatch.setattr(layer, "_requests", TokenBucket(2, 3600, lambda: 0))
     answers = [served.get(WHO, auth=(name, PASSWORD)) for _ in range(3)]
     assert [each.headers.get("Retry-After") for each in answers] == [None, None, "3600"]
 

@@ -23,7 +23,7 @@ from twinledger.mirror.aas import repository, shells
 from twinledger.mirror.aas.forms import Content, Form
 from twinledger.mirror.aas.identifiers import unique_id_short
 from twinledger.mirror.aas.repository import Window
-from twinledger.mirror.reading.view import Allowance, View
+from twinledger.mirror.reading.view import Budget, View
 
 CLOCK = "dtmi:utility:Clock;1"
 FITTING = {"date": "2026-11-22", "time": "08:30:00Z", "duration": "P1DT2.5S"}
@@ -65,7 +65,7 @@ def properties(view: View, content: Content = Content.VALUE) -> list[list[Any]]:
     pages: list[list[Any]] = []
     cursor = None
     while cursor or not pages:
-        fresh = replace(view, allowance=Allowance(view.allowance.characters))
+        fresh = replace(view, budget=Budget(view.budget.characters))
         page = repository.submodel_page(fresh, Form(content), Window(9, cursor), "Properties", None)
         pages.append(page["result"])
         cursor = page["paging_metadata"].get("cursor")
@@ -102,7 +102,7 @@ def test_a_twin_that_is_too_large_does_not_hide_the_next(view: View, monkeypatch
     if excess == "elements":
         monkeypatch.setattr(shells, "ELEMENTS_MAX", 10)
     else:
-        view = replace(view, allowance=Allowance(10))
+        view = replace(view, budget=Budget(10))
     first, (notice,), last = properties(view)
     assert (first, [*notice], last) == ([FITTING], ["ANSWER_TOO_LARGE"], [ONLY_DTDL])
     with refused(Code.ANSWER_TOO_LARGE):

@@ -26,7 +26,7 @@ from twinledger.mirror.explorer.pages import compare, models, sentences, twin, t
 from twinledger.mirror.explorer.pages.chain import signatures_text
 from twinledger.mirror.explorer.vocabulary import PLAIN
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.graphs import formats, maps, questions
+from twinledger.mirror.graphs import formats, maps, queries
 from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.reading import chain, details, history, incoming, overview
 from twinledger.mirror.reading.answers import ModelInUse, Quantity
@@ -216,20 +216,20 @@ def test_the_page_of_a_model_has_its_relatives_and_counts_only_visible_twins(fle
 
 
 def test_a_retired_twin_supplies_nothing_from_its_retirement_on(fleet: Mirrored):
-    assert [each.id for each in ask(fleet, questions.impact, "new").others] == ["pack"]
-    assert not ask(fleet, questions.impact, "new", height=len(fleet.blocks) - 2).others
-    assert not ask(fleet, questions.impact, "new", Scope(time_us=BUILT_US + 1)).others
-    assert "dead is retired" in ask(fleet, questions.impact, "dead").warnings[0]
+    assert [each.id for each in ask(fleet, queries.impact, "new").others] == ["pack"]
+    assert not ask(fleet, queries.impact, "new", height=len(fleet.blocks) - 2).others
+    assert not ask(fleet, queries.impact, "new", Scope(time_us=BUILT_US + 1)).others
+    assert "dead is retired" in ask(fleet, queries.impact, "dead").warnings[0]
 
 
 def test_a_search_marks_a_retired_twin_and_warns_or_leaves_it_out(fleet: Mirrored):
-    graph = ask(fleet, questions.upstream, "pack")
+    graph = ask(fleet, queries.upstream, "pack")
     assert {x.id: x.retired for x in graph.others} == {"dead": True, "new": False, "lot": False}
     assert "through a retired one: dead" in graph.warnings[0]
     assert nx.read_graphml(io.BytesIO(formats.graphml(graph))).nodes["dead"]["retired"] is True
     assert "dead, retired" in formats.picture(graph)
     for by, scope in ((ADMIN, Scope(skip_retired=True)), (GUEST, Scope())):
-        graph = ask(fleet, questions.upstream, "pack", scope, by=by)
+        graph = ask(fleet, queries.upstream, "pack", scope, by=by)
         assert ([each.id for each in graph.others], graph.warnings) == (["new"], ())
 
 
@@ -244,15 +244,15 @@ def test_relationships_shells_and_counts_mark_a_retired_twin_unless_it_is_hidden
 
 
 def test_graphs_and_maps_take_a_short_name_with_subtypes(fleet: Mirrored):
-    where, graph = Filter("pack", subtypes=True), ask(fleet, questions.downstream, "lot")
-    chosen = ask(fleet, questions.filtered, graph, Scope(), where)
+    where, graph = Filter("pack", subtypes=True), ask(fleet, queries.downstream, "lot")
+    chosen = ask(fleet, queries.filtered, graph, Scope(), where)
     assert {each.id for each in chosen.twins} == {"pack", "truck"}
     assert set(ask(fleet, maps.draw, where).dots) == {"pack", "truck", "moved"}
 
 
 def test_graphs_and_maps_of_exactly_one_model_name_the_subtypes_left_out(fleet: Mirrored):
-    graph = ask(fleet, questions.downstream, "lot")
-    assert TRUCK in str(ask(fleet, questions.filtered, graph, Scope(), Filter(PACK)).warnings)
+    graph = ask(fleet, queries.downstream, "lot")
+    assert TRUCK in str(ask(fleet, queries.filtered, graph, Scope(), Filter(PACK)).warnings)
     assert TRUCK in str(ask(fleet, maps.draw, Filter(PACK)).warnings)
 
 

@@ -25,7 +25,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import history, menus, operand_checks, overview, twins
+from twinledger.mirror.reading import facets, history, operand_checks, overview, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, keys_of, parse_search
 from twinledger.mirror.reading.series import ranking, samples
@@ -203,7 +203,7 @@ def test_a_hidden_twin_is_refused_like_a_missing_one_by_every_question(world: Wo
     reader, twin_id = next(
         pair for pair in product(READERS, TWINS) if not world.visibility(pair[0]).knows(pair[1])
     )
-    questions: list[Any] = [twins.get, history.of_twin, menus.span]
+    questions: list[Any] = [twins.get, history.of_twin, facets.span]
     questions += [partial(each, path="flow") for each in (samples.page, samples.chart)]
     with world.view(reader) as view:
         for question in questions:
@@ -328,8 +328,8 @@ def test_menus_spans_and_counts_know_only_what_is_readable(world: World):
         series = [part for each in parts for key, part in each.items() if key.startswith("tele")]
         links = [key for each in parts for key in each if key.startswith("relationship")]
         with world.view(reader) as view:
-            models, quantities = menus.models_in_use(view), menus.quantities(view)
-            counts, span = overview.overview(view, Progress()).counts, menus.span(view)
+            models, quantities = facets.models_in_use(view), facets.quantities(view)
+            counts, span = overview.overview(view, Progress()).counts, facets.span(view)
         assert {each.model: each.twins for each in models} == Counter(t.model for t in known)
         assert {each.key for each in quantities} == {key for p in parts for key in p} - {*links}
         assert (counts.twins, counts.relationships) == (len(known), len(links))

@@ -16,7 +16,7 @@ from twinledger.dtdl.parser import parse as parse_models
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.mirror.graphs import questions
+from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Question, Scope
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering.filters import parse
@@ -249,7 +249,7 @@ def test_only_the_twins_that_a_graph_reached_need_one_unit(mirrored):
     with mirrored.database.reading(None) as connection:
         newest = View.open(connection, "utility/admin", 0)
         for view in (newest, newest.at(newest.height - 1)):
-            answer = questions.filtered(view, graph, Scope(), parse([("temp.gt", "35")]))
+            answer = queries.filtered(view, graph, Scope(), parse([("temp.gt", "35")]))
             assert answer.twins == graph.twins
 
 

@@ -18,10 +18,10 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.explorer.pages.twins import _listing
 from twinledger.mirror.graphs import answers, maps
-from twinledger.mirror.reading import details, history, menus, twins
+from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.series import past_values, samples
-from twinledger.mirror.reading.view import Allowance, View
+from twinledger.mirror.reading.view import Budget, View
 
 LARGE = "x" * 2_000
 BEFORE_DELETION = 3
@@ -50,7 +50,7 @@ def view(mirrored: Mirrored) -> Iterator[View]:
 
 
 def allowing(view: View, large_values: int) -> View:
-    return replace(view, allowance=Allowance(large_values * (len(LARGE) + 10)))
+    return replace(view, budget=Budget(large_values * (len(LARGE) + 10)))
 
 
 def test_large_values_come_whole_while_the_allowance_lasts(view: View):
@@ -108,7 +108,7 @@ def tight(filled: Mirrored) -> Iterator[Callable[[], View]]:
     """Returns views of the filled twins that may decode fewer items than any of their lists has."""
     with filled.database.reading(None) as connection:
         view = View.open(connection, "utility/admin", START_US)
-        yield lambda: replace(view.at(view.height - 1), allowance=Allowance(items=len(FEW_MAPS)))
+        yield lambda: replace(view.at(view.height - 1), budget=Budget(items=len(FEW_MAPS)))
 
 
 def test_an_answer_with_too_many_items_is_refused_however_small_its_values(tight):
@@ -154,8 +154,8 @@ def test_a_twin_with_many_early_names_crowds_no_other_off_the_menus_or_the_map(
 ):
     monkeypatch.setattr(answers, "SECONDS_MAX", math.inf)
     assert {"a", "b"} <= maps.draw(view).dots.keys()
-    monkeypatch.setattr(menus, "QUANTITIES_MAX", 3)
-    assert [each.path for each in menus.quantities(view)] == ["note", "x", "y"]
+    monkeypatch.setattr(facets, "QUANTITIES_MAX", 3)
+    assert [each.path for each in facets.quantities(view)] == ["note", "x", "y"]
 
 
 def test_one_twin_with_many_early_times_does_not_stretch_the_slider_of_all(tmp_path):
@@ -165,5 +165,5 @@ def test_one_twin_with_many_early_times_does_not_stretch_the_slider_of_all(tmp_p
         mirrored.run(*(op.update_twin("c", set={"x": 2}, observed_at=each) for each in early))
         with mirrored.database.reading(None) as connection:
             view = View.open(connection, "utility/admin", START_US)
-            assert menus.span(view) == Span(START_US, START_US)
-            assert menus.span(view, "c") == Span(early[0], START_US)
+            assert facets.span(view) == Span(START_US, START_US)
+            assert facets.span(view, "c") == Span(early[0], START_US)

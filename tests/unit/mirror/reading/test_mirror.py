@@ -17,7 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import turns, twins
+from twinledger.mirror.reading import concurrency_limiter, twins
 from twinledger.mirror.reading.mirror import THREADS, Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
@@ -79,7 +79,7 @@ def test_a_grant_ends_by_the_clock_although_no_block_is_made(mirrored: Mirrored)
 def test_a_flood_of_one_identity_is_refused_and_leaves_a_thread_for_others(
     mirrored: Mirrored, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(turns, "REQUESTS_OF_ONE_MAX", 2 * THREADS)
+    monkeypatch.setattr(concurrency_limiter, "REQUESTS_OF_ONE_MAX", 2 * THREADS)
     release = threading.Event()
 
     def slow(view: View) -> int:

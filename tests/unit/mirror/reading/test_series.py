@@ -15,7 +15,7 @@ from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.predictions import questions
+from twinledger.mirror.predictions import queries
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Unconverted
 from twinledger.mirror.reading.filtering.filters import parse, parse_search
@@ -121,7 +121,7 @@ def test_a_list_shows_a_value_in_the_unit_of_its_recording(view: View):
 
 
 def test_a_forecast_is_compared_with_readings_in_its_own_unit(view: View):
-    card = questions.score(view, "seer")
+    card = queries.score(view, "seer")
     assert card.forecast is not None
     assert (card.unit, card.forecast.mae) == ("metre", 0.5)
 

@@ -26,7 +26,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import chain, consortium, history, menus, overview, twins
+from twinledger.mirror.reading import chain, consortium, facets, history, overview, twins
 from twinledger.mirror.reading.answers import Quantity, Span, ValueChange
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.series import ranking, samples
@@ -221,7 +221,7 @@ def test_units_and_display_names_come_from_the_model(mirrored: Mirrored):
     mirrored.run(operations.register_model(pump), creation)
     mirrored.run(operations.record("p", {"flow": [(START_US, 2.0)]}))
     with viewed(mirrored.database) as view:
-        detail, (head, flow) = twins.get(view, "p"), menus.quantities(view)
+        detail, (head, flow) = twins.get(view, "p"), facets.quantities(view)
         assert (
             samples.chart(view, "p", "flow").unit
             == ranking.rank(view, "flow").twins[0].unit
@@ -246,7 +246,7 @@ def test_absurd_times_and_numbers_spoil_neither_span_nor_chart_nor_ranking(datab
             ),
         )
         with viewed(mirrored.database) as view:
-            assert menus.span(view, "p") == menus.span(view) == Span(START_US - DAY_US, START_US)
+            assert facets.span(view, "p") == facets.span(view) == Span(START_US - DAY_US, START_US)
             chart = samples.chart(view, "p", "x", from_us=-(2**70), to_us=2**70, points=9)
             assert (len(chart.buckets), sum(each.count for each in chart.buckets)) == (2, 4)
             assert ranking.rank(view, "x").twins[0].count == 4

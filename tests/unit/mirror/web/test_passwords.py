@@ -132,7 +132,7 @@ def test_the_log_has_neither_passwords_nor_unknown_names_and_is_not_flooded(door
 
 def test_the_memory_of_guessers_is_bounded(monkeypatch):
     monkeypatch.setattr(limits, "KEYS_MAX", 10)
-    allowance = limits.Allowance(1, 3600)
+    allowance = limits.TokenBucket(1, 3600)
     for key in range(100):
         allowance.take(key)
     assert [key for key in range(100) if allowance.wait_s(key)] == list(range(90, 100))

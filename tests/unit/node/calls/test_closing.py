@@ -5,7 +5,7 @@ import asyncio
 from tests.unit.client.looped import looped
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Closable
+from twinledger.node.calls.admission_control import Closable
 
 
 @looped

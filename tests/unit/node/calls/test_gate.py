@@ -3,7 +3,7 @@
 import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Gate
+from twinledger.node.calls.admission_control import Gate
 
 
 def test_a_call_too_many_is_refused_with_a_delay_and_leaves_room_for_the_next():

@@ -21,15 +21,15 @@ from tests.unit.node.reading import new_readers
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.calls import handlers
+from twinledger.node.calls.admission_control import AdmissionControl, CallSender
 from twinledger.node.calls.handlers import (
     Admission,
-    Entrance,
     ExpectBytes,
+    Interceptor,
     abort,
     network_of,
     service_handler,
 )
-from twinledger.node.calls.intake import CallSender, Intake
 from twinledger.node.calls.methods import FIELDS, Audience, Method, Service, rpc
 from twinledger.node.calls.readers import ReaderThreads
 from twinledger.storage.disk.failure import OutOfFiles
@@ -112,16 +112,18 @@ class Slow:
     list = watch = check
 
 
-def port() -> Intake:
+def port() -> AdmissionControl:
     """Each caller has room for one request."""
-    return Intake(FIELDS, bytes_each=FIELDS, bytes_all=4 * FIELDS, parties=lambda: 1)
+    return AdmissionControl(FIELDS, bytes_each=FIELDS, bytes_all=4 * FIELDS, parties=lambda: 1)
 
 
 def admission(
-    intake: Intake, expect_bytes: ExpectBytes | None = None, readers: ReaderThreads | None = None
+    control: AdmissionControl,
+    expect_bytes: ExpectBytes | None = None,
+    readers: ReaderThreads | None = None,
 ) -> Admission:
     return Admission(
-        intake=intake,
+        control=control,
         authenticator=None,
         readers=readers,
         expect_bytes=expect_bytes,
@@ -131,13 +133,13 @@ def admission(
 
 async def check_health(
     implementation: Service,
-    intake: Intake,
+    control: AdmissionControl,
     expect_bytes: ExpectBytes | None = None,
     readers: ReaderThreads | None = None,
     requests: AsyncIterator[bytes] | None = None,
 ) -> object:
     """Call a service as gRPC does, with the smallest request there is."""
-    handler = service_handler(implementation, admission(intake, expect_bytes, readers))
+    handler = service_handler(implementation, admission(control, expect_bytes, readers))
     details = SimpleNamespace(method=f"/{HEALTH.full_name}/Check", invocation_metadata=())
     method: Any = handler.service(cast("Any", details))
 
@@ -176,7 +178,7 @@ def test_a_call_that_runs_out_of_file_descriptors_may_be_retried() -> None:
 @looped
 async def test_a_connection_may_send_a_calls_largest_message_while_it_is_being_read() -> None:
     """Calls that had no room let a device send 1.8 GB of other frames over one connection."""
-    intake, read, waits, comes = port(), list[int](), list[int](), asyncio.Event()
+    control, read, waits, comes = port(), list[int](), list[int](), asyncio.Event()
 
     async def late() -> AsyncIterator[bytes]:
         await comes.wait()
@@ -185,7 +187,7 @@ async def test_a_connection_may_send_a_calls_largest_message_while_it_is_being_r
     async with asyncio.TaskGroup() as calls:
         for allowed in (read, waits):
             note = partial(lambda allowed, _, count: allowed.append(count), allowed)
-            calls.create_task(check_health(Slow(open_=True), intake, note, requests=late()))
+            calls.create_task(check_health(Slow(open_=True), control, note, requests=late()))
             await until(partial(bool, allowed))
         assert max(accumulate(read)) == sum(waits) + FIELDS
         comes.set()
@@ -237,10 +239,10 @@ async def test_a_plain_function_reads_beside_the_event_loop_and_renders_its_answ
 
 @looped
 async def test_a_call_that_was_read_takes_no_more_room_than_its_request() -> None:
-    health, intake = Slow(), port()
+    health, control = Slow(), port()
     async with asyncio.TaskGroup() as calls:
         for _ in range(5):
-            calls.create_task(check_health(health, intake))
+            calls.create_task(check_health(health, control))
         await until(lambda: health.calls == 5)
         health.go.set()
 
@@ -254,11 +256,11 @@ def test_an_answer_without_buffer_space_is_not_reported_as_a_refused_write(
     """The transactions are on the ledger by then."""
     unused = cast("Any", object())
     method = Method(Audience.PER_CALLER, FIELDS, submits=submits)
-    entrance = Entrance("/", method, replace(admission(port()), authenticator=unused))
+    interceptor = Interceptor("/", method, replace(admission(port()), authenticator=unused))
     sender, answer = CallSender("a/device", "a", lambda: None), bytes(1 << 20)
     with refused(code):
         for _ in range(1000):
-            entrance.hold(sender, cast("Any", Context()), answer)
+            interceptor.hold(sender, cast("Any", Context()), answer)
 
 
 @pytest.mark.parametrize(

@@ -151,7 +151,7 @@ def test_everything_queued_for_a_peer_is_sent_in_messages_that_it_accepts(
 ) -> None:
     outbox = Outbox(lambda: pytest.fail("a message was dropped"))
     for message in queued:
-        outbox.holding.queue(message)  # none is held back
+        outbox.coalescer.queue(message)  # none is held back
     taken = 0
     while (request := outbox.take()) is not None:
         request_type(EXCHANGE).parse(request.SerializeToString())

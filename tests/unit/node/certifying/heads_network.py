@@ -14,7 +14,7 @@ from tests.unit.consortium.heads.world import Honest, header, key_of, name_of, w
 from twinledger.consensus import NodeId
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.node.certifying.pauses import Pauses
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 
@@ -83,7 +83,7 @@ class Network:
             witness=OwnWitness(name=name_of(number), signer=key_of(number), mark=mark),
             threads=HeadThreads(signing=AtOnce(), checks=AtOnce()),
             network=HeadNetwork(transport=transport, queries=queries, leader=lambda: self.leader),
-            feed=Feed(0),
+            notifier=CommitNotifier(0),
             pauses=Pauses(0),
             sign_again_s=sign_again_s,
             set_number=0,

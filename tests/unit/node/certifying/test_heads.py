@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.unit.client.looped import looped
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 
 
 class Silent:
@@ -38,7 +38,7 @@ async def test_heads_are_signed_again_while_another_node_leaves_a_question_open(
             queries=Silent(),  # type: ignore[arg-type]
             leader=lambda: None,
         ),
-        feed=Feed(0),
+        notifier=CommitNotifier(0),
         sign_again_s=0.001,
         set_number=0,
         diverged=unused,

@@ -7,7 +7,7 @@ from tests.unit.node.certifying.heads_network import Network
 from tests.walks.virtual_time import virtual_time
 from twinledger.consortium.heads.signing import MAX_BATCH
 from twinledger.node.certifying.pauses import PAUSE_S, Pauses
-from twinledger.node.peers.holding import HURRY_S
+from twinledger.node.peers.coalescing import HURRY_S
 
 ROUND = 4 * 3
 """The messages of one round among four witnesses."""
@@ -54,7 +54,7 @@ def test_a_caller_who_waits_at_one_node_ends_the_pauses_of_all_for_a_while() -> 
     async def story(network: Network) -> None:
         size = await execute(network, 2)
         async with asyncio.timeout(PAUSE_S / 2):
-            await network.nodes[1].feed.certified(size - 1)
+            await network.nodes[1].notifier.certified(size - 1)
         assert await execute(network, 2) == certified(network)
         await asyncio.sleep(2 * HURRY_S)
         assert await execute(network, 2) > certified(network)
@@ -65,7 +65,7 @@ def test_a_caller_who_waits_at_one_node_ends_the_pauses_of_all_for_a_while() -> 
 def test_a_stream_of_certified_blocks_ends_no_pause() -> None:
     async def story(network: Network) -> None:
         size = await execute(network, 2)
-        stream = asyncio.create_task(network.nodes[1].feed.certified(size - 1, hurry=False))
+        stream = asyncio.create_task(network.nodes[1].notifier.certified(size - 1, hurry=False))
         await asyncio.sleep(PAUSE_S / 2)
         assert not stream.done()
         await stream

@@ -16,7 +16,7 @@ from tests.unit.ledger.refusals import refused
 from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code
 from twinledger.node.listening import connections as connections_module
-from twinledger.node.listening.barring import FIRST_S
+from twinledger.node.listening.ban_list import FIRST_S
 from twinledger.node.listening.connections import (
     EXTRA_BYTES,
     Connection,
@@ -210,7 +210,7 @@ def test_a_bar_is_lifted_even_when_no_file_can_be_opened_at_that_moment(
         listening.setblocking(False)
         port = Port.at("clients", f"127.0.0.1:{listening.getsockname()[1]}", 80, 50)
         watch = ConnectionWatch([port], fingerprint)
-        watch._barring.bar((port.name, socket.inet_aton(FLOODER)), now_s)
+        watch._ban_list.bar((port.name, socket.inet_aton(FLOODER)), now_s)
         for look, is_let_in in ((listed, False), (no_more_files, False), (listed, True)):
             monkeypatch.setattr(connections_module, "listening_sockets", look)
             watch._keep_out()

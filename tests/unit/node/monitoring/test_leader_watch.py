@@ -18,9 +18,9 @@ from twinledger.node.monitoring.leader_watch import (
     enough,
 )
 from twinledger.node.monitoring.order_alarm import OrderAlarm
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pending
 from twinledger.node.ordering.replica import Withheld
-from twinledger.node.ordering.turns import Account
 from twinledger.v1.peer_service_pb2 import LeadershipCall
 
 WITHIN_S = 10.0
@@ -165,7 +165,7 @@ def watch(node: Led, now: list[float]) -> LeaderWatch:
         ME,
         node.replica,
         node.pool,
-        node.feed,
+        node.notifier,
         OrderAlarm(WITHIN_S),
         ClockAlarm(int(WITHIN_S * SECOND_US)),
         now_s=lambda: now[0],
@@ -272,7 +272,7 @@ def test_a_leader_that_a_majority_abandoned_is_not_accused_at_once_when_it_comes
     def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
         node.connect()
         node.take_block(b"one")
-        node.feed.advance(1)
+        node.notifier.advance(1)
         node.add(b"waits")
         for now[0] in (0.0, 11.0):
             watching.look()

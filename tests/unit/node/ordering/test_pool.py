@@ -8,8 +8,8 @@ import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import WORK_MAX, Pool
-from twinledger.node.ordering.turns import Account
 
 DEVICE = Account("maker", "maker/device")
 OTHER = Account("maker", "maker/other")

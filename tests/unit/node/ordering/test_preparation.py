@@ -16,6 +16,7 @@ from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
 from twinledger.node.ordering import preparation
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.preparation import (
     CHUNK,
@@ -25,7 +26,6 @@ from twinledger.node.ordering.preparation import (
     Preparation,
 )
 from twinledger.node.ordering.submission import Submission
-from twinledger.node.ordering.turns import Account
 from twinledger.node.services.outcomes import Outcomes
 
 CALLER = Account("a", "a/device")
@@ -143,7 +143,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     left, shared, ordered = raws(5 * CHUNK), raws(CHUNK, size=30), raws(CHUNK, size=40)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
-    unused: dict[str, Any] = dict.fromkeys(("chain", "feed", "proposer", "refusing"))
+    unused: dict[str, Any] = dict.fromkeys(("chain", "notifier", "proposer", "refusing"))
     unused["screening"] = None
     unused["pool"] = pool = Pool(20_000, 64 << 20)
     submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)

@@ -12,7 +12,7 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering import proposer
-from twinledger.node.ordering.turns import Account
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
@@ -61,10 +61,10 @@ def test_a_leader_whose_clock_is_wrong_leaves_nothing_in_its_log_that_others_wit
         node.hear_time(-3_600_000_000)
         node.add(b"waits")
         node.execute(node.core.last_index)
-        assert node.core.last_index == node.feed.height
+        assert node.core.last_index == node.notifier.height
         node.hear_time()
         node.proposer.wake()
-        assert node.core.last_index == node.feed.height + 1
+        assert node.core.last_index == node.notifier.height + 1
 
     run_story(story)
 
@@ -77,7 +77,7 @@ def test_nobody_waits_for_several_of_the_most_expensive_transactions():
         dear = [node.add(b"dear %d" % number, work=500_000) for number in range(2)]
         for each in dear:
             node.proposer.wake()
-            assert node.core.last_index == node.feed.height + 1
+            assert node.core.last_index == node.notifier.height + 1
             node.execute(node.core.last_index, each)
 
     run_story(story)
@@ -411,7 +411,7 @@ def test_nobody_waits_for_several_small_transactions_with_the_most_expensive_rul
             node.proposer.wake()
             now_s[0] += 1
             node.proposer.wake()
-            assert node.core.last_index == node.feed.height + 1
+            assert node.core.last_index == node.notifier.height + 1
             last = node.replica._persists[-1].entries[-1]
             assert len(BlockBody.decode(last.payload).transactions) == 1
             node.execute(node.core.last_index, each)

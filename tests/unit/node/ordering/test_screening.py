@@ -36,7 +36,7 @@ async def execute(here: World, *operations: op.Operation) -> None:
     (execution,) = here.chain.extend([(EntryKind.BLOCK, body)])
     assert not execution.refusals
     await here.submission.executed(execution)
-    here.node.feed.advance(execution.header.height)
+    here.node.notifier.advance(execution.header.height)
 
 
 def leader_has_committed(here: World, height: int) -> AsyncMock:
@@ -110,7 +110,7 @@ async def test_a_follower_gives_the_leaders_refusal_once_it_sees_the_reason(tmp_
         await status_of(here, PLAIN)
         (forwarded,) = refused = here.node.pool.take(1, 10_000, 10_000)
         outcomes: list[Any] = []
-        here.node.feed.subscribe(forwarded.id, outcomes.append)
+        here.node.notifier.subscribe(forwarded.id, outcomes.append)
         await here.submission.recheck_refused(refused)
         assert not outcomes  # the leader may be lying
         await execute(here, PUT)

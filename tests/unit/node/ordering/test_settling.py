@@ -13,10 +13,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.transaction import assemble
 from twinledger.ledger.wire import read_message
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Expired, Outcome, Settled, Submission
-from twinledger.node.ordering.turns import Account
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 
@@ -25,13 +25,13 @@ class Waiting:
 
     def __init__(self, chain: Chain, raw: bytes) -> None:
         unused = cast("Any", None)
-        feed, self.heard = Feed[Outcome](0), list[Outcome]()
+        notifier, self.heard = CommitNotifier[Outcome](0), list[Outcome]()
         self.pool = Pool(10, 1_000_000)
         self.submission = Submission(
             chain=unused,
             pool=self.pool,
             preparation=unused,
-            feed=feed,
+            notifier=notifier,
             proposer=unused,
             screening=Mock(),
             limits=lambda: DEFAULT_LIMITS,
@@ -40,7 +40,7 @@ class Waiting:
         )
         transaction = parse(raw, DEFAULT_LIMITS)
         self.pool.add(transaction.id, raw, transaction.expires_at_us, 1, Account("", ""))
-        feed.subscribe(transaction.id, self.heard.append)
+        notifier.subscribe(transaction.id, self.heard.append)
 
     def executed(self, chain: Chain) -> list[Outcome]:
         asyncio.run(self.submission.executed(chain.newest))

@@ -23,11 +23,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, TransactionId, sign
 from twinledger.node.ordering import submission as admission
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.screening import Screening
 from twinledger.node.ordering.submission import Expired, Locating, Submission, Waiting
-from twinledger.node.ordering.turns import Account
 from twinledger.storage.chain.records import Location
 
 CALLER = Account("a", "a/device")
@@ -61,7 +61,7 @@ def world(folder: Path) -> Iterator[World]:
             chain=store,
             pool=node.pool,
             preparation=preparation,
-            feed=node.feed,
+            notifier=node.notifier,
             replica=node.replica,
             reads=ReadHeights(node.replica),
         )
@@ -69,7 +69,7 @@ def world(folder: Path) -> Iterator[World]:
             chain=store,
             pool=node.pool,
             preparation=preparation,
-            feed=node.feed,
+            notifier=node.notifier,
             proposer=node.proposer,
             screening=screening,
             limits=lambda: limits_of(store),
@@ -157,7 +157,7 @@ async def test_a_refusal_counts_only_when_this_nodes_own_checks_refuse_too(tmp_p
         for raw in (right, over):
             known = parse(raw, here.chain.genesis.limits).id
             here.node.pool.add(known, raw, 1 << 60, 20, CALLER)
-            here.node.feed.subscribe(known, outcomes.append)
+            here.node.notifier.subscribe(known, outcomes.append)
         await here.submission.recheck_refused(here.node.pool.take(2, 10_000, 10_000))
         # Other nodes have had it, so it may be on its way into a block.
         assert [outcome.code for outcome in outcomes] == [Code.OUTCOME_UNKNOWN]
@@ -225,7 +225,7 @@ async def test_transactions_left_over_by_a_block_are_pending_again_and_get_no_an
         raws = [here.transaction(name) for name in "abc"]
         outcomes: list[Any] = []
         for transaction_id, _ in await here.submission.submit(raws, CALLER):
-            here.node.feed.subscribe(transaction_id, outcomes.append)
+            here.node.notifier.subscribe(transaction_id, outcomes.append)
         here.node.pool.take(3, 10_000, 10_000)
         assert not here.node.pool.waiting
         (whole,) = here.chain.extend([(EntryKind.BLOCK, encode_body(TIME_US, raws))])

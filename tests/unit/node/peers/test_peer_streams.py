@@ -12,7 +12,7 @@ import pytest
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.callbacks import peer_callbacks
-from tests.unit.node.calls.test_shares import Clock
+from tests.unit.node.calls.test_cpu_quota import Clock
 from tests.unit.node.reading import new_readers
 from twinledger.consensus import (
     EntryKind,
@@ -30,7 +30,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
-from twinledger.node.calls.shares import BURST_S, SHARE, Shares
+from twinledger.node.calls.cpu_quota import BURST_S, SHARE, CpuQuota
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import NodeRecords
@@ -251,7 +251,7 @@ async def test_a_stream_that_does_not_begin_with_a_greeting_is_closed() -> None:
 @looped
 async def test_a_peer_that_greets_again_and_again_waits_and_is_named() -> None:
     replica, clock = FakeReplica(), Clock()
-    peers = replace(service(replica, Memory()), question_shares=clock.shares())
+    peers = replace(service(replica, Memory()), query_quota=clock.quota())
     while not clock.waited_s:
         await (await Stream(peers, HELLO).greeted()).end()
         assert len(replica.gone) < 100
@@ -262,7 +262,7 @@ async def test_a_peer_that_greets_again_and_again_waits_and_is_named() -> None:
 @looped
 async def test_endless_requests_are_dropped_and_responses_behind_them_are_processed() -> None:
     replica, ends = FakeReplica(), (PEER, NodeId("me"), Term(1))
-    peers = replace(service(replica, Memory()), question_shares=Clock().shares())
+    peers = replace(service(replica, Memory()), query_quota=Clock().quota())
     vote, read, answer = (
         TimeoutNow(*ends),
         ReadRequest(*ends, b""),
@@ -280,8 +280,8 @@ async def test_endless_requests_are_dropped_and_responses_behind_them_are_proces
 @looped
 async def test_a_read_beyond_the_share_of_its_node_comes_a_little_later() -> None:
     replica, clock = FakeReplica(), Clock()
-    peers = replace(service(replica, Memory()), question_shares=clock.shares())
-    peers.question_shares.take(PEER, BURST_S + 1e-6)
+    peers = replace(service(replica, Memory()), query_quota=clock.quota())
+    peers.query_quota.take(PEER, BURST_S + 1e-6)
     await peers._take(PEER, ReadRequest(PEER, NodeId("me"), Term(1), b""))
     assert replica.heard == []
     await until(lambda: len(replica.heard) == 1)
@@ -296,7 +296,7 @@ async def test_the_cost_of_a_read_counts_before_the_next_one_begins_though_both_
     replica, clock = FakeReplica(), Clock()
     peers = replace(
         service(replica, Memory()),
-        call_shares=clock.shares(),
+        call_quota=clock.quota(),
         readers=new_readers(),
         proofs=SimpleNamespace(state=lambda *_: pb.GetStateResponse()),  # type: ignore[arg-type]
     )
@@ -319,7 +319,7 @@ async def test_a_peer_waits_for_the_large_transactions_that_it_should_have_refus
 
     peers = replace(
         service(FakeReplica(), Memory()),
-        call_shares=clock.shares(),
+        call_quota=clock.quota(),
         submission=SimpleNamespace(take_forwarded=take_forwarded),  # type: ignore[arg-type]
     )
     for _ in range(3):
@@ -359,9 +359,9 @@ async def test_a_peer_that_is_removed_while_its_greeting_waits_is_not_accepted()
     async def removed(_: float) -> None:
         records.executed(1, [])
 
-    shares = Shares(lambda: 0.0, removed)
-    shares.take(PEER, 2 * BURST_S)
-    peers = replace(service(FakeReplica(), Memory(), records), question_shares=shares)
+    quota = CpuQuota(lambda: 0.0, removed)
+    quota.take(PEER, 2 * BURST_S)
+    peers = replace(service(FakeReplica(), Memory(), records), query_quota=quota)
     with refused(Code.PEER_UNKNOWN):
         await Stream(peers, HELLO, b"its").greeted()
 
@@ -406,7 +406,7 @@ async def test_a_peer_that_makes_calls_no_honest_node_makes_is_named(
 async def test_a_peer_whose_calls_are_refused_repeatedly_gets_delayed_answers() -> None:
     replica, clock = FakeReplica(), Clock()
     replica.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
-    peers = replace(service(replica, Memory()), refusal_shares=clock.shares())
+    peers = replace(service(replica, Memory()), refusal_quota=clock.quota())
     calls = 0
     while not clock.waited_s:
         await peers.refused(LedgerError(Code.WRONG_CHAIN), b"its")
@@ -418,7 +418,7 @@ async def test_a_peer_whose_calls_are_refused_repeatedly_gets_delayed_answers() 
 @looped
 async def test_the_refusals_of_one_shut_out_peer_do_not_delay_another() -> None:
     clock = Clock()
-    peers = replace(service(FakeReplica(), Memory()), refusal_shares=clock.shares())
+    peers = replace(service(FakeReplica(), Memory()), refusal_quota=clock.quota())
     while not clock.waited_s:
         await peers.refused(LedgerError(Code.SHUT_OUT), b"one's")
     waited_s = clock.waited_s
@@ -494,7 +494,7 @@ def test_the_log_position_in_a_call_is_not_checked_against_newer_stream_messages
 def test_a_node_that_catches_up_prepares_only_the_blocks_that_it_will_soon_execute():
     started = list[tuple[bytes, ...]]()
     preparation = SimpleNamespace(start=started.append)
-    submission: Any = SimpleNamespace(feed=SimpleNamespace(height=10), preparation=preparation)
+    submission: Any = SimpleNamespace(notifier=SimpleNamespace(height=10), preparation=preparation)
     peers = replace(
         service(SimpleNamespace(blocks=DecodedBlocks()), Memory()), submission=submission
     )

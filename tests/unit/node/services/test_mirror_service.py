@@ -20,7 +20,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import decode_refusals
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import mirror_service
 from twinledger.node.services.mirror_service import MirrorService
 from twinledger.node.snapshots.archive import Archive
@@ -52,7 +52,7 @@ def service(chain: Chain, certified: int | None = None) -> MirrorService:
     return MirrorService(
         member="utility",
         chain=chain.stores.chain,
-        feed=Feed(chain.height, chain.height if certified is None else certified),
+        notifier=CommitNotifier(chain.height, chain.height if certified is None else certified),
         heads=cast("Any", SimpleNamespace(certificate=None)),
         log_key=witness_key("log"),
         archive=Archive(AUDITOR.record.identity),
@@ -71,7 +71,7 @@ def state_of(node: MirrorService, caller: Any = AUDITOR) -> Stream:
 
 async def all_blocks(node: MirrorService) -> list[Blocks]:
     """Returns the messages from genesis to the newest certified block."""
-    messages, left = list[Blocks](), node.feed.certified_height + 1
+    messages, left = list[Blocks](), node.notifier.certified_height + 1
     async with aclosing(blocks_from(node, 0)) as stream:
         while left:
             messages.append(Blocks.FromString(await anext(stream)))
@@ -136,7 +136,7 @@ async def test_only_certified_blocks_are_sent_and_the_first_answer_comes_at_once
     async with aclosing(blocks_from(node, 0)) as stream:
         assert not Blocks.FromString(await anext(stream)).parts
         for certified, expected in ((2, [0, 1, 2]), (4, [3, 4])):
-            node.feed.certify(certified)
+            node.notifier.certify(certified)
             message = Blocks.FromString(await anext(stream))
             assert (message.certified_height, heights(message.parts)) == (certified, expected)
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.node.reading import a_caller, new_readers
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import ledger_service
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -18,15 +18,17 @@ EXECUTED = 7
 
 def node(certified: int, *, waits: bool = False) -> LedgerService:
     """A service that proves nothing but by what it would prove it."""
-    feed = Feed[Any](EXECUTED, certified)
+    notifier = CommitNotifier[Any](EXECUTED, certified)
 
     def prove(_request: object, _caller: object) -> pb.ProveResponse:
-        return pb.ProveResponse(claim=str(feed.certified_height).encode())
+        return pb.ProveResponse(claim=str(notifier.certified_height).encode())
 
     parts: dict[str, Any] = dict.fromkeys(("submission", "chain", "chain_id", "reads"))
     heads: Any = SimpleNamespace(certification_waits=waits)
     proving: Any = SimpleNamespace(prove=prove)
-    return LedgerService(feed=feed, heads=heads, proving=proving, readers=new_readers(), **parts)
+    return LedgerService(
+        notifier=notifier, heads=heads, proving=proving, readers=new_readers(), **parts
+    )
 
 
 async def proven(service: LedgerService, *, settled: bool = True) -> tuple[int, int]:
@@ -40,8 +42,8 @@ async def proven(service: LedgerService, *, settled: bool = True) -> tuple[int, 
 async def test_a_proof_waits_until_what_the_node_has_executed_is_certified():
     service = node(EXECUTED - 1)
     waiting = asyncio.create_task(proven(service))
-    await until(lambda: service.feed.awaited > 0)
-    service.feed.certify(EXECUTED)
+    await until(lambda: service.notifier.awaited > 0)
+    service.notifier.certify(EXECUTED)
     assert await waiting == (EXECUTED, 0)
 
 

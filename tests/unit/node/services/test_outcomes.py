@@ -16,10 +16,10 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Submission, settled
-from twinledger.node.ordering.turns import Account
 from twinledger.node.services.outcomes import MESSAGE_PARTS, Outcomes
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
@@ -29,7 +29,7 @@ class InBlocks:
     """Knows that everything stands in a block."""
 
     def __init__(self) -> None:
-        self.feed, self.pool = Feed[Any](0), Pool(100, 1 << 20)
+        self.notifier, self.pool = CommitNotifier[Any](0), Pool(100, 1 << 20)
 
     async def submit(self, raws: Sequence[bytes], *_: object) -> Any:
         return [(TransactionId(raw), Location(1, 0)) for raw in raws]

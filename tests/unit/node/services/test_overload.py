@@ -21,7 +21,7 @@ from twinledger.execution.prepare import prepare
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
-from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.ordering import preparation, submission
 from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -44,7 +44,7 @@ class Node:
         unused: dict[str, Any] = dict.fromkeys(("chain", "chain_id", "reads", "heads", "proving"))
         readers = cast("Any", SimpleNamespace(run=None))
         self.service = LedgerService(
-            submission=here.submission, feed=here.node.feed, readers=readers, **unused
+            submission=here.submission, notifier=here.node.notifier, readers=readers, **unused
         )
 
         def counting(raw: bytes, *rest: Any) -> Any:
@@ -214,10 +214,12 @@ async def test_pending_transactions_that_get_no_room_wait_for_no_admission(
     node = start()
     raws = node.transactions(SHARE)
     first = await node.results(raws, caller())
-    node.service.submission = cast("Any", SimpleNamespace(pool=node.pool, feed=node.here.node.feed))
+    node.service.submission = cast(
+        "Any", SimpleNamespace(pool=node.pool, notifier=node.here.node.notifier)
+    )
     assert await node.results(raws, caller()) == first
     waiting = asyncio.create_task(node.results(raws, caller(), pb.WAIT_FOR_COMMITTED))
-    await until(lambda: node.here.node.feed.awaited == SHARE)
+    await until(lambda: node.here.node.notifier.awaited == SHARE)
     waiting.cancel()
 
 

@@ -17,7 +17,7 @@ from tests.unit.node.reading import new_readers, sender
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates, stored_updates
@@ -46,8 +46,8 @@ def chain(tmp_path: Path) -> Iterator[Chain]:
 
 def service(chain: Chain, cursor_every_s: float = inf) -> TwinService:
     store = chain.stores.chain
-    feed = Feed[Any](chain.height)
-    parts = (store, Updates(store), feed, Watchers(), new_readers())
+    notifier = CommitNotifier[Any](chain.height)
+    parts = (store, Updates(store), notifier, Watchers(), new_readers())
     return TwinService(*parts, cursor_every_s=cursor_every_s)
 
 
@@ -56,7 +56,7 @@ def grow(chain: Chain, node: TwinService, blocks: int = 1) -> None:
     for _ in range(blocks):
         chain.grow(1, twins=4)
         block = chain.stores.chain.block(chain.height)
-        node.feed.advance(chain.height)
+        node.notifier.advance(chain.height)
         node.watchers.executed(chain.height, [each.twin_id for each in stored_updates(block)])
 
 

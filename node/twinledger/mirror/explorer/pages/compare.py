@@ -25,7 +25,7 @@ from twinledger.mirror.explorer import (
 from twinledger.mirror.explorer.pages import twins
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import menus
+from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter
@@ -79,7 +79,7 @@ class _Choice(NamedTuple):
         return is_series(self.key) and bool(self.units) and all(map(units.amount_of, self.units))
 
 
-class _Question(NamedTuple):
+class _Query(NamedTuple):
     quantity: _Choice
     order: str
     unit: str
@@ -123,8 +123,8 @@ class _Answer(NamedTuple):
 def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Choice]:
     """Returns the numbers among what a filter's twins hold, series first, without enums."""
     wanted, result = model_scope.wanted(view, where), []
-    used = [model for model, _ in menus.twins_by_model(view) if wanted is None or model in wanted]
-    models = [vocabulary.of_model(view, each) for each in used[: menus.MODELS_EXAMINED]]
+    used = [model for model, _ in facets.twins_by_model(view) if wanted is None or model in wanted]
+    models = [vocabulary.of_model(view, each) for each in used[: facets.MODELS_EXAMINED]]
     for key in (each.key for each in held if each.numeric):
         named = tuple(dict.fromkeys(unit for each in models if (unit := each.unit(key))))
         if named or not any(each.is_enum(key) for each in models):
@@ -173,9 +173,9 @@ def usual_period(view: View, key: str, where: Filter, zone: tzinfo) -> tuple[str
 def invitations(view: View) -> dict[str, str]:
     """Returns a question for each of the most used models with a series, by its address."""
     questions = {}
-    for kind in menus.models_in_use(view)[:_INVITED_MODELS]:
+    for kind in facets.models_in_use(view)[:_INVITED_MODELS]:
         where = Filter(model=kind.model)
-        held = menus.quantities(view, where) if kind.model and kind.twins > 1 else ()
+        held = facets.quantities(view, where) if kind.model and kind.twins > 1 else ()
         if series := [each for each in _comparable(view, where, held) if is_series(each.key)]:
             quantity = _usual_quantity(series)
             lead = f"{'most' if quantity.is_rate else 'highest'} {quantity.name}"
@@ -184,7 +184,7 @@ def invitations(view: View) -> dict[str, str]:
     return questions
 
 
-async def _question(visit: Visit, quantities: list[_Choice]) -> _Question:
+async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:
     """Reads the address. A choice that does not fit the others gives way to one that does."""
     path, order, unit = (
         visit.parameter("of"),
@@ -200,7 +200,7 @@ async def _question(visit: Visit, quantities: list[_Choice]) -> _Question:
     if order not in _ORDERS or (order == _AMOUNT and not quantity.is_rate):
         order = Statistic.MEAN
     unit = unit if unit in quantity.units else ""
-    return _Question(quantity, order, unit, *await _period(visit, quantity.key))
+    return _Query(quantity, order, unit, *await _period(visit, quantity.key))
 
 
 async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
@@ -233,50 +233,50 @@ async def show(visit: Visit) -> None:
             advice = "Choose another kind." if model else ""
             elements.empty("There are no numbers to compare.", advice)
         return
-    question = await _question(visit, quantities)
+    query = await _query(visit, quantities)
     with form:
-        _choices(visit, question, quantities)
+        _choices(visit, query, quantities)
     await Region(
-        "the comparison", lambda: _rank(visit, question), lambda each: _draw(visit, question, each)
+        "the comparison", lambda: _rank(visit, query), lambda each: _draw(visit, query, each)
     ).reload()
 
 
-def _choices(visit: Visit, question: _Question, quantities: list[_Choice]) -> None:
-    quantity = question.quantity
+def _choices(visit: Visit, query: _Query, quantities: list[_Choice]) -> None:
+    quantity = query.quantity
     elements.choice("Value", "of", {each.key: each.name for each in quantities}, quantity.key)
     periods = {key: each[0] for key, each in _PERIODS.items()} | {_CUSTOM: "From … to …"}
-    elements.choice("Period", "period", periods, question.period)
+    elements.choice("Period", "period", periods, query.period)
     orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT or quantity.is_rate}
-    elements.choice("Rank by", "by", orders, question.order)
+    elements.choice("Rank by", "by", orders, query.order)
     if len(quantity.units) > 1:
         symbols = {each: units.symbol(each) or each for each in quantity.units}
-        elements.choice("Unit", "unit", {"": "Most used", **symbols}, question.unit)
+        elements.choice("Unit", "unit", {"": "Most used", **symbols}, query.unit)
     if visit.parameter("q"):
         elements.field("Search", "q", visit.parameter("q"), "search")
-    if question.period == _CUSTOM:
+    if query.period == _CUSTOM:
         with elements.line(classes="filters whole-row"):
-            PeriodFields("Compare").fill(question.from_us, question.to_us)
+            PeriodFields("Compare").fill(query.from_us, query.to_us)
 
 
-async def _rank(visit: Visit, question: _Question) -> _Answer:
-    if question.from_us >= question.to_us:
+async def _rank(visit: Visit, query: _Query) -> _Answer:
+    if query.from_us >= query.to_us:
         raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
     answer = await visit.ask(
         ranking.rank,
-        question.quantity.key,
+        query.quantity.key,
         filters.parse(twins.chosen_terms(visit)),
-        from_us=question.from_us,
-        to_us=question.to_us,
-        by=question.statistic,
-        ascending=question.order == Statistic.MIN,
-        limit=_CANDIDATES if question.order == _AMOUNT else _LISTED,
-        unit=question.unit,
+        from_us=query.from_us,
+        to_us=query.to_us,
+        by=query.statistic,
+        ascending=query.order == Statistic.MIN,
+        limit=_CANDIDATES if query.order == _AMOUNT else _LISTED,
+        unit=query.unit,
     )
     ranked, plot = list(answer.twins), None
-    if question.order == _AMOUNT:
-        ranked = sorted(ranked, key=lambda twin: -question.figure(twin)[0])[:_LISTED]
+    if query.order == _AMOUNT:
+        ranked = sorted(ranked, key=lambda twin: -query.figure(twin)[0])[:_LISTED]
     if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
-        first, from_us, to_us = ranked[0], question.from_us, question.to_us
+        first, from_us, to_us = ranked[0], query.from_us, query.to_us
         plot = await visit.ask(plots.plot, first.id, first.key, from_us=from_us, to_us=to_us)
     return _Answer(answer, ranked, plot)
 
@@ -295,60 +295,60 @@ def doubts(plot: Plot, *, of_amount: bool) -> list[str]:
     return texts
 
 
-def _draw(visit: Visit, question: _Question, loaded: _Answer) -> None:
-    name, (answer, ranked, plot) = question.quantity.name, loaded
+def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
+    name, (answer, ranked, plot) = query.quantity.name, loaded
     elements.warnings(answer.warnings)
     if not ranked:
         with elements.card():
             advice = "Choose another period, or another kind of twin."
-            elements.empty(f"No value of {name} was reported for {question.dates}.", advice)
+            elements.empty(f"No value of {name} was reported for {query.dates}.", advice)
         if visit.parameter("period"):
             latest = visit.address(period=None, tz=None, to=None, **{"from": None})
             with elements.note():
                 elements.link("Go to the latest values", latest)
         return
     if plot:
-        _first(visit, question, ranked, answer.total, plot)
-    if not is_series(question.quantity.key):
+        _first(visit, query, ranked, answer.total, plot)
+    if not is_series(query.quantity.key):
         with elements.note(f"Only twins that were given a value of {name} in the period count. "):
-            order = f"{'' if question.order == Statistic.MIN else '-'}{question.quantity.key}"
+            order = f"{'' if query.order == Statistic.MIN else '-'}{query.quantity.key}"
             kept = {each: visit.parameter(each) for each in ("q", "model", "owner")}
             address = elements.address("/twins", kept | {"sort": order})
             elements.link("List all by their present value", address)
     with elements.card():
-        _table(visit, question, ranked)
+        _table(visit, query, ranked)
     with elements.note(f"{len(ranked):,} of {plural(answer.total, 'twin')}. "):
-        if question.order == _AMOUNT:
+        if query.order == _AMOUNT:
             elements.text("An amount is the mean of the readings times the time that they cover. ")
             if answer.total > len(answer.twins):
                 elements.text(f"The {len(answer.twins)} with the highest mean were compared. ")
-        if question.order == Statistic.INCREASE:
+        if query.order == Statistic.INCREASE:
             elements.text("An increase counts from the last reading up to the period's start. ")
-        elif is_series(question.quantity.key) and not question.has_whole_hours:
+        elif is_series(query.quantity.key) and not query.has_whole_hours:
             elements.text("Figures have proofs only for ")
-            elements.link("whole hours of UTC", _in_whole_hours(visit, question))
+            elements.link("whole hours of UTC", _in_whole_hours(visit, query))
             elements.text(". ")
-        elements.link("Download as CSV", _export(visit, question), download="")
+        elements.link("Download as CSV", _export(visit, query), download="")
 
 
-def _in_whole_hours(visit: Visit, question: _Question) -> str:
-    start, end = question.from_us // HOUR_US * HOUR_US, -(-question.to_us // HOUR_US) * HOUR_US
+def _in_whole_hours(visit: Visit, query: _Query) -> str:
+    start, end = query.from_us // HOUR_US * HOUR_US, -(-query.to_us // HOUR_US) * HOUR_US
     bounds = {"from": words.time_parameter(start), "to": words.time_parameter(end)}
     return visit.address(period=_CUSTOM, **bounds)
 
 
-def _export(visit: Visit, question: _Question) -> str:
+def _export(visit: Visit, query: _Query) -> str:
     options = {
-        "from": words.time_parameter(question.from_us),
-        "to": words.time_parameter(question.to_us),
-        "by": question.statistic.value,
-        "ascending": "true" if question.order == Statistic.MIN else "",
-        "to_unit": question.unit,
+        "from": words.time_parameter(query.from_us),
+        "to": words.time_parameter(query.to_us),
+        "by": query.statistic.value,
+        "ascending": "true" if query.order == Statistic.MIN else "",
+        "to_unit": query.unit,
         "limit": str(_CANDIDATES),
         "all_columns": "true",
         "format": "csv",
     }
-    path = f"/api/v1/ranking/{question.quantity.key}"
+    path = f"/api/v1/ranking/{query.quantity.key}"
     return elements.address(path, [*twins.chosen_terms(visit), *options.items()])
 
 
@@ -360,13 +360,13 @@ def _as_recorded(twin: RankedTwin) -> RankedTwin:
     return replace(twin, unit=unit, min=own.min, max=own.max, sum=own.sum, mean=own.mean)
 
 
-def _claim(visit: Visit, question: _Question, twin: RankedTwin) -> claims.Claim | None:
+def _claim(visit: Visit, query: _Query, twin: RankedTwin) -> claims.Claim | None:
     """Returns the claim of a twin's figure, if that follows from the ledger's totals."""
-    has_totals = is_series(twin.key) and question.has_whole_hours
+    has_totals = is_series(twin.key) and query.has_whole_hours
     own = twin.unconverted
-    if not has_totals or question.order == Statistic.INCREASE or (own and own.units[1:]):
+    if not has_totals or query.order == Statistic.INCREASE or (own and own.units[1:]):
         return None
-    claim = claims.of_totals(visit, _as_recorded(twin), question.from_us, question.to_us)
+    claim = claims.of_totals(visit, _as_recorded(twin), query.from_us, query.to_us)
     converted = (f"The mirror's conversion to {units.symbol(twin.unit)}.",) if own else ()
     return claim._replace(limits=(*claim.limits, *converted))
 
@@ -376,14 +376,12 @@ def _reporters(twin: RankedTwin) -> str:
     return words.authors(twin.reporters.authors) + others if twin.span else "authors unknown here"
 
 
-def _first(
-    visit: Visit, question: _Question, ranked: list[RankedTwin], total: int, plot: Plot
-) -> None:
+def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, plot: Plot) -> None:
     """Adds the answer in one sentence, and the doubts about it."""
     twin, *others = ranked
-    best = question.figure(twin)[0]
-    tied = [each.id for each in others if math.isclose(question.figure(each)[0], best)]
-    name = question.quantity.name
+    best = query.figure(twin)[0]
+    tied = [each.id for each in others if math.isclose(query.figure(each)[0], best)]
+    name = query.quantity.name
     lead = {
         _AMOUNT: f"the most {name} in total",
         Statistic.MEAN: f"the highest mean {name}",
@@ -391,49 +389,49 @@ def _first(
         Statistic.MIN: f"the lowest {name}",
         Statistic.SUM: f"the highest sum of {name} readings",
         Statistic.INCREASE: f"the greatest increase of {name}",
-    }[question.order]
+    }[query.order]
     with elements.card(classes="apart"):
         with elements.line(classes="answer"):
-            elements.line(question.text(twin), "figure")
+            elements.line(query.text(twin), "figure")
             with elements.line():
                 elements.text(f"Of {plural(total, 'twin')}, ")
                 elements.twin_link(twin.id, retired=twin.retired)
-                elements.text(f" had {lead}, {question.dates}.")
+                elements.text(f" had {lead}, {query.dates}.")
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = plural(twin.count, "reading") if twin.count else "Only the closing reading"
             elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
-            if texts := doubts(plot, of_amount=question.order == _AMOUNT):
-                start, end = map(words.time_parameter, (question.from_us, question.to_us))
+            if texts := doubts(plot, of_amount=query.order == _AMOUNT):
+                start, end = map(words.time_parameter, (query.from_us, query.to_us))
                 chart = {"chart": twin.key, "from": start, "to": end}
                 with elements.line(f"{' '.join(texts)} ", "attention"):
                     elements.link("See its chart", elements.address(f"/twins/{twin.id}", chart))
         with elements.line(classes="beside"):
-            if claim := _claim(visit, question, twin):
+            if claim := _claim(visit, query, twin):
                 verifying.button(visit, claim, "Verify the figure")
             reporter = claims.of_reporter(visit, _as_recorded(twin))
             verifying.button(visit, reporter, "Verify who reported the last")
 
 
-def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
+def _table(visit: Visit, query: _Query, ranked: list[RankedTwin]) -> None:
     others = [
-        each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != question.order
+        each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != query.order
     ]
-    headings = ("Twin", _ORDERS[question.order], "", *map(_ORDERS.__getitem__, others))
-    largest = max(abs(question.figure(twin)[0]) for twin in ranked) or 1
+    headings = ("Twin", _ORDERS[query.order], "", *map(_ORDERS.__getitem__, others))
+    largest = max(abs(query.figure(twin)[0]) for twin in ranked) or 1
     with elements.table((*headings, "Reported by"), [1, *range(3, len(headings) + 1)]) as cell:
         for twin in ranked:
-            figure = question.figure(twin)[0]
+            figure = query.figure(twin)[0]
             with cell(), elements.line():
                 elements.twin_link(twin.id, retired=twin.retired)
             with cell(), elements.line():
-                elements.text(question.text(twin), "value")
-                if claim := _claim(visit, question, twin):
+                elements.text(query.text(twin), "value")
+                if claim := _claim(visit, query, twin):
                     verifying.button(visit, claim, classes="button slight")
             with cell():
                 elements.line(classes="meter").style(f"--part: {abs(figure) / largest:.3f}")
             for order in others:
-                cell().classes("quiet").write(words.value(*question.figure(twin, order)))
+                cell().classes("quiet").write(words.value(*query.figure(twin, order)))
             with cell().classes("wraps"), elements.line():
                 elements.text(_reporters(twin))
                 reporter = claims.of_reporter(visit, _as_recorded(twin))

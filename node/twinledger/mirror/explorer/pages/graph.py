@@ -12,10 +12,10 @@ from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.graphs import formats, questions
+from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
 from twinledger.mirror.graphs.formats import Format
-from twinledger.mirror.reading import menus
+from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.headers import file_name
@@ -70,12 +70,12 @@ async def show(visit: Visit) -> None:
         return
 
     async def load() -> _Answer:
-        where = parse_search("" if question in questions.UNFILTERED else visit.parameter("q"))
+        where = parse_search("" if question in queries.UNFILTERED else visit.parameter("q"))
         scope = _scope(visit, question)
         return await visit.ask(_pictured, question, dict(visit.parameters), scope, where)
 
     region = Region("the answer", load, partial(_draw, visit))
-    span = await visit.ask(menus.span)
+    span = await visit.ask(facets.span)
     TimeSlider(visit, span.earliest_us if span else words.now_us(), region.reload)
     await region.reload()
 
@@ -91,7 +91,7 @@ def _scope(visit: Visit, question: Question) -> Scope:
 def _pictured(
     view: View, question: Question, parameters: dict[str, str], scope: Scope, where: Filter
 ) -> _Answer:
-    graph = questions.answer(
+    graph = queries.answer(
         view,
         question,
         parameters.get("twin", "").strip() or None,
@@ -101,7 +101,7 @@ def _pictured(
     )
     notes, at = [], {"at": parameters.get("at")}
     if where != EVERY_TWIN:
-        graph = questions.filtered(view, graph, replace(scope, time_us=None), where)
+        graph = queries.filtered(view, graph, replace(scope, time_us=None), where)
         notes.append("Only the twins that match the filter now are counted and drawn.")
     picture = formats.picture(
         _with_display_names(view, graph), lambda twin: elements.address(f"/twins/{twin}", at)
@@ -137,7 +137,7 @@ def _form(visit: Visit, question: Question) -> None:
         steps = elements.field("Steps at most", "steps", visit.parameter("steps"), "number")
         steps.set(min=1, max=STEPS_MAX)
         steps.set(placeholder=_AROUND_STEPS if question is Question.AROUND else "all")
-        if question not in questions.UNFILTERED:
+        if question not in queries.UNFILTERED:
             elements.field("Only these twins", "q", visit.parameter("q"), placeholder="model=Pump")
         if question is not Question.IMPACT:
             choices = {"": "Mark them", "true": "Leave them out"}
@@ -149,7 +149,7 @@ def _form(visit: Visit, question: Question) -> None:
 
 async def _invite(visit: Visit) -> None:
     """Says how to begin, with questions about a twin that has relationships."""
-    example = await visit.ask(questions.network, Scope(twins=2))
+    example = await visit.ask(queries.network, Scope(twins=2))
     with elements.card(classes="graph-invitation"):
         if not example.relationships:
             elements.empty("No twins are related yet.", "Or none that you may see.")

@@ -10,7 +10,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.reading import consortium, menus
+from twinledger.mirror.reading import consortium, facets
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.view import View
@@ -40,7 +40,7 @@ def _listed(
     """Returns a page of models, the names of these and their parents, and the numbers of twins."""
     page = consortium.models(view, limit=_PAGE, after=after)
     ids = (x for each in page.items for x in (each.model.id, *each.model.extends[:_PARENTS_MAX]))
-    return page, vocabulary.kinds(view, ids), dict(menus.twins_by_model(view))
+    return page, vocabulary.kinds(view, ids), dict(facets.twins_by_model(view))
 
 
 async def show_models(visit: Visit) -> None:
@@ -109,7 +109,7 @@ def described(view: View, model_id: str, first: int = 0) -> Description:
     linked = {each for ids in relatives.values() for each in ids[:_RELATIVES_MAX]}
     linked |= {each for part in contents for each in (part.model.id, _target(part))}
     names = vocabulary.kinds(view, linked.intersection(parents))
-    counts = dict(menus.twins_by_model(view))
+    counts = dict(facets.twins_by_model(view))
     family = sum(counts.get(each, 0) for each in model_scope.family_of(view, model_id))
     return Description(record, model, contents, relatives, names, counts.get(model_id, 0), family)
 

@@ -11,7 +11,7 @@ from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import consortium, history, menus, overview
+from twinledger.mirror.reading import consortium, facets, history, overview
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import noun, plural
 
@@ -44,7 +44,7 @@ class _Summary(NamedTuple):
 
 
 def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
-    figures, models = overview.overview(view, progress), menus.models_in_use(view)
+    figures, models = overview.overview(view, progress), facets.models_in_use(view)
     kinds = sum(bool(each.model) for each in models)
     midnight = datetime.combine(datetime.now(zone), time(), zone)
     today = overview.samples_since(view, int(midnight.timestamp()) * SECOND_US)

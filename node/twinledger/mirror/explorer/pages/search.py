@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import consortium, menus, rules, twins
+from twinledger.mirror.reading import consortium, facets, rules, twins
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.view import View
 
@@ -44,7 +44,7 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
             "which had the most?",
             elements.address("/compare", {"model": each.model}),
         )
-        for each in menus.models_in_use(view)
+        for each in facets.models_in_use(view)
         if each.model
         and each.twins > 1
         and named & {words.model(each.model).lower(), each.label.lower() or each.model}

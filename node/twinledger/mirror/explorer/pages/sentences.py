@@ -51,7 +51,7 @@ def update(visit: Visit, listed: Update, *, page_of: str | None = None) -> None:
             if page_of is not None:
                 _ranges(listed)
             _source(listed, credited=credited)
-        if not authors:  # the visitor may read neither the update nor its proof
+        if not authors:  # the principal may read neither the update nor its proof
             return
         if listed.private:
             verifying.button(visit, claims.of_content(visit, listed.private))

@@ -30,7 +30,7 @@ from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.reading import history, menus, twins
+from twinledger.mirror.reading import facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
@@ -42,7 +42,7 @@ _SETTLED_S: Final = 0.6
 
 
 def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
-    return twins.get(view, twin_id), menus.span(view, twin_id), vocabulary.of_twin(view, twin_id)
+    return twins.get(view, twin_id), facets.span(view, twin_id), vocabulary.of_twin(view, twin_id)
 
 
 def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
@@ -173,7 +173,7 @@ class _TwinPage:
             self._proving = background_tasks.create(self._prove(value, rest_s), name="proof")
 
     async def keep_up(self) -> None:
-        """Shows new updates, unless the visitor is looking at the past."""
+        """Shows new updates, unless the principal is looking at the past."""
         if self._slider.at_us is not None:
             return
         before = _marks_of_change(self._twin)

@@ -16,7 +16,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import twin_contents
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.graphs import questions
+from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading import details
 from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
@@ -208,8 +208,8 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     ]
     retired = bool(twin.successor and details.retired_among(view, [twin.successor], twin.time_us))
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
-    upstream = questions.upstream(view, twin.id, scope)
-    return Surroundings(twin, groups, retired, upstream, questions.impact(view, twin.id, scope))
+    upstream = queries.upstream(view, twin.id, scope)
+    return Surroundings(twin, groups, retired, upstream, queries.impact(view, twin.id, scope))
 
 
 def _groups(

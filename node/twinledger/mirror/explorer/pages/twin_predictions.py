@@ -10,7 +10,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.explorer import charts, drawings, elements, vocabulary, words
 from twinledger.mirror.explorer.charts import Drawing, Extent, TimeChart
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.predictions import questions
+from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import plots
@@ -46,11 +46,11 @@ class OfTwin(NamedTuple):
 
 def of_twin(view: View, twin_id: str) -> OfTwin:
     """Returns a twin's own predictions, and those of its first predictors."""
-    predictors = [*dict.fromkeys((twin_id, *questions.predictors(view, twin_id).predictors))]
+    predictors = [*dict.fromkeys((twin_id, *queries.predictors(view, twin_id).predictors))]
     comparisons, others = [], predictors[1:]
     for predictor in predictors[: 1 + _CARDS_MAX]:
         try:
-            card = questions.score(view, predictor)
+            card = queries.score(view, predictor)
         except LedgerError as error:
             # Another's predictor must not spoil the page. Its own page says what is wrong.
             if predictor == twin_id and error.code is not Code.NO_PREDICTION:

@@ -12,7 +12,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
-from twinledger.mirror.reading import consortium, menus, path_values, twins
+from twinledger.mirror.reading import consortium, facets, path_values, twins
 from twinledger.mirror.reading.answers import (
     ListedTwin,
     ModelInUse,
@@ -22,7 +22,7 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.filtering import filters, model_scope
-from twinledger.mirror.reading.view import Allowance, View
+from twinledger.mirror.reading.view import Budget, View
 from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
@@ -44,14 +44,14 @@ class Menus(NamedTuple):
 
 def load_menus(view: View, model: str) -> Menus:
     """Returns the choices of a form, given the chosen model or an empty text."""
-    quantities = menus.most_held(
+    quantities = facets.most_held(
         view, filters.parse(filters.with_subtypes([("model", model)] if model else []))
     )
     ordered = sorted(
         quantities[:_OPTIONS_MAX], key=lambda each: (not is_series(each.key), each.key)
     )
     owners: list[str] = [member.name for member in consortium.current(view).members]
-    used = menus.models_in_use(view)
+    used = facets.models_in_use(view)
     counts, listed = {each.model: each.twins for each in used}, used[:_OPTIONS_MAX]
     if model in model_scope.parents(view) and model not in counts:  # only its subtypes have twins
         listed += (ModelInUse(model, vocabulary.of_model(view, model).label, 0),)
@@ -136,7 +136,7 @@ def _listing(
     columns += [key for key in usual if not any(key in filters.keys_of(each) for each in columns)]
     columns = columns[: _COLUMNS_OF_A_MODEL if where.model else _CANDIDATES]
     # Its few small values need no allowance, with which some twins could spoil it for everybody.
-    brief = replace(view.briefly(), allowance=Allowance(items=INT_MAX))
+    brief = replace(view.briefly(), budget=Budget(items=INT_MAX))
     page = twins.page(brief, where, sort=sort, columns=columns, limit=_PAGE, after=after)
     models = vocabulary.of_models(view, (twin.model for twin in page.items))
     return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms, models)

@@ -1,4 +1,4 @@
-"""Questions about values over time.
+"""Queries about values over time.
 
 Read in this order: `samples` (one twin's values), `totals` (the ledger's own sums), `ranking` (many
 twins) and `plots` (what a picture needs), with `units` and `arrivals`, which they share.

@@ -22,7 +22,7 @@ class _Unknown(Enum):
 
 
 UNKNOWN: Final = _Unknown.UNKNOWN
-"""Stands for a value that is too large for the question, or that only a pruned block has."""
+"""Stands for a value that is too large for the query, or that only a pruned block has."""
 
 _CHANGES: Final = schema.changes.c
 _SAMPLES: Final = schema.sample_rows.c

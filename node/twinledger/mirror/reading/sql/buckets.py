@@ -22,7 +22,7 @@ from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
 
 COUNTER_SAMPLES_MAX: Final = 2_000_000
-"""The most samples from which one question computes increases."""
+"""The most samples from which one query computes increases."""
 _BATCH: Final = 10_000
 _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""

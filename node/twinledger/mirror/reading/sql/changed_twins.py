@@ -110,7 +110,7 @@ def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:
 
 
 def _rows(view: View, query: Select[Any]) -> Generator[Any, None, None]:
-    """Yields rows in bounded memory, and ends at the question's time limit."""
+    """Yields rows in bounded memory, and ends at the query's time limit."""
     with closing(streamed(view.connection, query)) as batches:
         for batch in batches:
             for row in batch:

@@ -1,4 +1,4 @@
-"""Keeps large values from filling a question's memory and time.
+"""Keeps large values from filling a query's memory and time.
 
 One value can be as large as a transaction, and a device can write thousands. So a query selects
 only small ones, and the lengths of the others. Those are fetched one by one, within the allowance
@@ -34,8 +34,8 @@ def length(json: Sql) -> Sql:
 
 
 def fits(view: View, characters: int) -> bool:
-    """Returns whether a question may still fetch a large value."""
-    return not view.brief and characters <= view.allowance.characters and view.allowance.items > 0
+    """Returns whether a query may still fetch a large value."""
+    return not view.brief and characters <= view.budget.characters and view.budget.items > 0
 
 
 def fetch(view: View, characters: int, query: Select[Any]) -> str:
@@ -44,13 +44,13 @@ def fetch(view: View, characters: int, query: Select[Any]) -> str:
     if not fits(view, characters):
         detail = f"its large values have more than {LARGE_CHARACTERS_MAX:,} characters"
         raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
-    view.allowance.characters -= characters
+    view.budget.characters -= characters
     return str(view.scalar(query))
 
 
 def may_decode(view: View, json: str | None) -> bool:
-    """Returns whether a question may still decode a value. A short, plain one it always may."""
-    return view.allowance.items > 0 or not items_in(json)
+    """Returns whether a query may still decode a value. A short, plain one it always may."""
+    return view.budget.items > 0 or not items_in(json)
 
 
 def decode(view: View, json: str | None, number: float | None = None) -> CanonicalValue:
@@ -60,7 +60,7 @@ def decode(view: View, json: str | None, number: float | None = None) -> Canonic
     """
     if items := items_in(json):
         _require_items(view)
-        view.allowance.items -= items
+        view.budget.items -= items
     return values.sample_of(number, json)
 
 
@@ -73,6 +73,6 @@ def items_in(json: str | None) -> int:
 
 
 def _require_items(view: View) -> None:
-    if view.allowance.items <= 0:
+    if view.budget.items <= 0:
         detail = f"its lists, maps and long texts count as more than {ITEMS_MAX:,} items"
         raise LedgerError(Code.ANSWER_TOO_LARGE, detail)

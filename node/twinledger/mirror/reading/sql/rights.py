@@ -1,4 +1,4 @@
-"""A reader's rights as SQL conditions, for questions about many twins.
+"""A reader's rights as SQL conditions, for queries about many twins.
 
 If hidden rows were dropped only after a query, they would still move its order, its counts and its
 cursors. So `Access.decide` is restated here for the permission to read, over the table `rules`.

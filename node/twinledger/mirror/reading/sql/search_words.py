@@ -35,7 +35,7 @@ def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
 def candidates(view: View, word: str, few: int) -> Select[Any] | None:
     """Returns a query for the twins that have a word, if they are few. It ignores rights.
 
-    No index finds a part of a text, so both tables are read, once in a question.
+    No index finds a part of a text, so both tables are read, once in a query.
     """
     twin_id, table = schema.twins.c.twin_id, schema.typed_values
     query = union_all(

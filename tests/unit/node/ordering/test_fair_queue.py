@@ -2,21 +2,21 @@
 
 from collections import Counter
 
-from twinledger.node.ordering.turns import Account, Turns
+from twinledger.node.ordering.fair_queue import Account, FairQueue
 
 TURN = 10
 CROWD, HONEST = Account("crowd", "device"), Account("honest", "device")
 
 
-def waiting(*items: tuple[Account, int]) -> Turns[tuple[Account, int]]:
-    turns = Turns[tuple[Account, int]](TURN)
+def waiting(*items: tuple[Account, int]) -> FairQueue[tuple[Account, int]]:
+    turns = FairQueue[tuple[Account, int]](TURN)
     for item in items:
         turns.add(item[0], item)
     return turns
 
 
 def taken(
-    turns: Turns[tuple[Account, int]], count: int, cost: int = TURN
+    turns: FairQueue[tuple[Account, int]], count: int, cost: int = TURN
 ) -> list[tuple[Account, int]]:
     items = []
     for _ in range(count):

@@ -7,13 +7,13 @@ import pytest
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.mirror.reading import turns
-from twinledger.mirror.reading.turns import Turns
+from twinledger.mirror.reading import concurrency_limiter
+from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 
 
 def test_another_identity_overtakes_the_many_requests_of_one():
     async def story() -> list[str]:
-        shared, order = Turns("proofs", 1, 1, own_member="utility"), []
+        shared, order = ConcurrencyLimiter("proofs", 1, 1, own_member="utility"), []
 
         async def request(identity: str) -> None:
             with await shared.take(identity):
@@ -29,11 +29,11 @@ def test_another_identity_overtakes_the_many_requests_of_one():
 
 def test_a_line_that_is_full_or_slow_refuses_and_keeps_no_turn(monkeypatch):
     async def story() -> None:
-        shared = Turns("proofs", 1, 1, waiting_s=0, own_member="utility")
+        shared = ConcurrencyLimiter("proofs", 1, 1, waiting_s=0, own_member="utility")
         with await shared.take("a"):
             with refused(Code.OVERLOADED):
                 await shared.take("b")
-            monkeypatch.setattr(turns, "REQUESTS_OF_ONE_MAX", 1)
+            monkeypatch.setattr(concurrency_limiter, "REQUESTS_OF_ONE_MAX", 1)
             with pytest.raises(Exception, match="too many proofs wait"):
                 await shared.take("a")
         with await shared.take("b"):
@@ -49,7 +49,7 @@ def test_all_identities_together_keep_to_the_rate(monkeypatch):
         now_s[0] += max(0, seconds)
 
     async def story() -> list[float]:
-        shared, begun = Turns("proofs", 9, 9, waiting_s=1e9, own_member="utility"), []
+        shared, begun = ConcurrencyLimiter("proofs", 9, 9, waiting_s=1e9, own_member="utility"), []
         monkeypatch.setattr(asyncio, "sleep", sleep)
         monkeypatch.setattr(time, "monotonic", lambda: now_s[0])
         for identity in "abc":

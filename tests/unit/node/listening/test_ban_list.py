@@ -5,17 +5,17 @@ from contextlib import ExitStack
 
 import pytest
 
-from twinledger.node.listening.barring import FIRST_S, LAST_S, Barring, keep_out
+from twinledger.node.listening.ban_list import FIRST_S, LAST_S, BanList, keep_out
 
 ONE, OTHER = ("peers", b"\x0a\0\0\1"), ("peers", b"\x0a\0\0\2")
 
 
 def test_an_address_is_barred_for_longer_each_time():
-    barring, now_s, lasted_s = Barring(), 0.0, list[float]()
+    ban_list, now_s, lasted_s = BanList(), 0.0, list[float]()
     for _ in range(5):
         began_s = now_s
-        barring.bar(ONE, now_s)
-        while barring.barred("peers", now_s):
+        ban_list.bar(ONE, now_s)
+        while ban_list.barred("peers", now_s):
             now_s += FIRST_S
         lasted_s.append(now_s - began_s)
     assert lasted_s == sorted(lasted_s)
@@ -23,34 +23,34 @@ def test_an_address_is_barred_for_longer_each_time():
 
 
 def test_other_floods_under_way_from_a_barred_address_do_not_count_again():
-    barring = Barring()
-    barring.bar(ONE, 0)
-    barring.bar(ONE, FIRST_S / 2)
-    assert barring.barred("peers", FIRST_S) == frozenset()
+    ban_list = BanList()
+    ban_list.bar(ONE, 0)
+    ban_list.bar(ONE, FIRST_S / 2)
+    assert ban_list.barred("peers", FIRST_S) == frozenset()
 
 
 def test_after_a_long_quiet_period_the_bar_starts_at_its_shortest_again():
-    barring = Barring()
-    barring.bar(ONE, 0)
-    barring.bar(ONE, FIRST_S)
+    ban_list = BanList()
+    ban_list.bar(ONE, 0)
+    ban_list.bar(ONE, FIRST_S)
     later_s = 10 * LAST_S
-    barring.bar(OTHER, later_s)
-    barring.bar(ONE, later_s)
-    assert barring.barred("peers", later_s) == {ONE[1], OTHER[1]}
-    assert barring.barred("peers", later_s + FIRST_S) == frozenset()
+    ban_list.bar(OTHER, later_s)
+    ban_list.bar(ONE, later_s)
+    assert ban_list.barred("peers", later_s) == {ONE[1], OTHER[1]}
+    assert ban_list.barred("peers", later_s + FIRST_S) == frozenset()
 
 
 def test_an_address_is_barred_from_the_port_that_it_floods():
-    barring = Barring()
-    barring.bar(ONE, 0)
-    assert barring.barred("clients", 0) == frozenset()
+    ban_list = BanList()
+    ban_list.bar(ONE, 0)
+    assert ban_list.barred("clients", 0) == frozenset()
 
 
 def test_of_too_many_addresses_the_newest_stay_barred():
-    barring = Barring()
+    ban_list = BanList()
     for number in range(1_000):
-        barring.bar(("peers", number.to_bytes(4, "big")), 0)
-    barred = barring.barred("peers", 0)
+        ban_list.bar(("peers", number.to_bytes(4, "big")), 0)
+    barred = ban_list.barred("peers", 0)
     assert len(barred) < 100
     assert (999).to_bytes(4, "big") in barred
 

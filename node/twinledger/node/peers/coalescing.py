@@ -23,7 +23,7 @@ HURRY_S: Final = 1.0
 
 
 @dataclass(slots=True)
-class Holding:
+class Coalescer:
     """Stands before the queue to one peer, and holds at most one message."""
 
     queue: Callable[[Message], None]

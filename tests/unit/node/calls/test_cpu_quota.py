@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.client.looped import looped
 from twinledger.consensus import NodeId
-from twinledger.node.calls.shares import BURST_S, SHARE, Shares
+from twinledger.node.calls.cpu_quota import BURST_S, SHARE, CpuQuota
 
 BUSY, QUIET = NodeId("busy-1"), NodeId("quiet-1")
 
@@ -19,32 +19,32 @@ class Clock:
         self.now_s += seconds
         self.waited_s += seconds
 
-    def shares(self) -> Shares:
-        return Shares(lambda: self.now_s, self.sleep)
+    def quota(self) -> CpuQuota:
+        return CpuQuota(lambda: self.now_s, self.sleep)
 
 
 @looped
 async def test_a_node_gets_its_share_however_much_it_asks_for() -> None:
     clock = Clock()
-    shares = clock.shares()
+    quota = clock.quota()
     for _ in range(1000):
-        await shares.turn(BUSY, 0.01)
+        await quota.turn(BUSY, 0.01)
     assert clock.waited_s == pytest.approx((10 - 0.01 - BURST_S) / SHARE)
-    assert not await shares.turn(QUIET, 0.01)
+    assert not await quota.turn(QUIET, 0.01)
 
 
 @looped
 async def test_an_overestimated_cost_is_refunded() -> None:
     clock = Clock()
-    shares = clock.shares()
+    quota = clock.quota()
     for _ in range(1000):
-        assert not await shares.turn(BUSY, BURST_S)
-        shares.take(BUSY, -BURST_S)
+        assert not await quota.turn(BUSY, BURST_S)
+        quota.take(BUSY, -BURST_S)
 
 
 def test_unused_share_accumulates_only_up_to_the_burst_size() -> None:
     clock = Clock()
-    shares = clock.shares()
+    quota = clock.quota()
     clock.now_s = 1e6
-    shares.take(BUSY, 2 * BURST_S)
-    assert shares.take(BUSY, 0) == pytest.approx(BURST_S / SHARE)
+    quota.take(BUSY, 2 * BURST_S)
+    assert quota.take(BUSY, 0) == pytest.approx(BURST_S / SHARE)

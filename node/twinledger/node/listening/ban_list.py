@@ -45,26 +45,26 @@ Instruction = tuple[int, int, int, int]
 
 
 @dataclass(slots=True)
-class _Bar:
+class _Ban:
     until_s: float
     lasts_s: float
 
 
 @dataclass(slots=True)
-class Barring:
+class BanList:
     """The addresses that are barred now or were barred recently."""
 
-    _bars: dict[Address, _Bar] = field(default_factory=dict)
+    _bars: dict[Address, _Ban] = field(default_factory=dict)
 
     def bar(self, address: Address, now_s: float) -> None:
         """Bars an address, for longer than the last time."""
         self._bars = {each: self._bars[each] for each in self.lately(now_s)}
         bar = self._bars.pop(address, None)
         if bar is None:
-            bar = _Bar(now_s + FIRST_S, FIRST_S)
+            bar = _Ban(now_s + FIRST_S, FIRST_S)
         elif bar.until_s <= now_s:
             lasts_s = min(LAST_S, _LONGER * bar.lasts_s)
-            bar = _Bar(now_s + lasts_s, lasts_s)
+            bar = _Ban(now_s + lasts_s, lasts_s)
         self._bars[address] = bar
 
     def barred(self, port: str, now_s: float) -> frozenset[bytes]:

@@ -16,7 +16,7 @@ from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, bu
 from tests.unit.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.graphs import answers, questions
+from twinledger.mirror.graphs import answers, queries
 from twinledger.mirror.graphs.answers import Cut, Graph, Part, Question, Scope
 from twinledger.mirror.reading.view import View
 
@@ -37,22 +37,22 @@ def arrows(graph: Graph) -> set[str]:
 
 
 def test_downstream_and_upstream_list_the_nearest_twins_first(plant: Mirrored) -> None:
-    down = ask(plant, questions.downstream, "pump-a")
+    down = ask(plant, queries.downstream, "pump-a")
     assert (others(down), down.cut) == ("main spur loop street house", None)
     assert [twin.depth for twin in down.twins] == [0, 1, 1, 2, 2, 3]
-    up = ask(plant, questions.upstream, "street")
+    up = ask(plant, queries.upstream, "street")
     assert (others(up), up.models) == ("main pump-a pump-b well", {"": 2, "Pump": 2})
-    assert others(ask(plant, questions.upstream, "spur", Scope(("measures",)))) == "meter"
-    assert others(ask(plant, questions.around, "main", Scope(steps=1))) == "pump-a pump-b street"
+    assert others(ask(plant, queries.upstream, "spur", Scope(("measures",)))) == "meter"
+    assert others(ask(plant, queries.around, "main", Scope(steps=1))) == "pump-a pump-b street"
 
 
 def test_impact_spares_the_twins_that_have_another_supply(plant: Mirrored) -> None:
-    impact = ask(plant, questions.impact, "pump-a")
+    impact = ask(plant, queries.impact, "pump-a")
     assert (others(impact), impact.names) == ("spur loop", ("feeds",))
     assert arrows(impact) == {"pump-a>spur", "spur>loop", "loop>spur"}
-    assert others(ask(plant, questions.impact, "pump-b")) == ""
-    assert others(ask(plant, questions.impact, "pump-a", Scope(("feeds", "measures")))) == ""
-    assert others(ask(plant, questions.impact, "house")) == ""
+    assert others(ask(plant, queries.impact, "pump-b")) == ""
+    assert others(ask(plant, queries.impact, "pump-a", Scope(("feeds", "measures")))) == ""
+    assert others(ask(plant, queries.impact, "house")) == ""
 
 
 def test_a_twin_that_only_retired_ones_supply_is_no_supplier(
@@ -67,14 +67,14 @@ def test_a_twin_that_only_retired_ones_supply_is_no_supplier(
         admit_guest(mirrored)
         hide(mirrored, "old")
         for height in (None, 3):
-            impact = ask(mirrored, questions.impact, "new", height=height)
+            impact = ask(mirrored, queries.impact, "new", height=height)
             assert (others(impact), impact.cut) == ("hall", None)
             assert "only retired twins supply them: ring" in impact.warnings[0]
         for unaware in ({"height": 2}, {"by": GUEST}):
-            impact = ask(mirrored, questions.impact, "new", **unaware)
+            impact = ask(mirrored, queries.impact, "new", **unaware)
             assert (others(impact), impact.warnings) == ("", ())
         monkeypatch.setattr(answers, "RELATIONSHIPS_MAX", 2)
-        assert "may be missing" in ask(mirrored, questions.impact, "new").warnings[0]
+        assert "may be missing" in ask(mirrored, queries.impact, "new").warnings[0]
 
 
 @pytest.mark.parametrize(
@@ -94,37 +94,37 @@ def test_a_circuit_with_a_retired_twin_supplies_only_while_a_loop_is_left(
         mirrored.run(*map(op.create_twin, sorted({end for link in links for end in link})))
         mirrored.run(*(op.relate(source, "feeds", target) for source, target in links))
         mirrored.run(op.retire_twin("old"))
-        impact = ask(mirrored, questions.impact, "one")
+        impact = ask(mirrored, queries.impact, "one")
         assert others(impact) == cut_off
         assert any(warning in each for each in impact.warnings)
 
 
 def test_a_relationship_that_no_twin_has_gets_a_warning(plant: Mirrored) -> None:
     scope = Scope(("contains", "feed"))
-    (warning,) = ask(plant, questions.answer, Question.DOWNSTREAM, "well", scope).warnings
+    (warning,) = ask(plant, queries.answer, Question.DOWNSTREAM, "well", scope).warnings
     assert warning == "No relationship that you may see is called feed."
 
 
 def test_a_path_follows_the_arrows_unless_it_may_go_backwards(plant: Mirrored) -> None:
-    path = ask(plant, questions.shortest_path, "well", "street")
+    path = ask(plant, queries.shortest_path, "well", "street")
     assert path.paths == (("well", "pump-a", "main", "street"),)
     assert arrows(path) == {"well>pump-a", "pump-a>main", "main>street"}
-    none = ask(plant, questions.shortest_path, "meter", "main")
+    none = ask(plant, queries.shortest_path, "meter", "main")
     assert (none.paths, none.cut) == ((), None)
-    either = ask(plant, questions.shortest_path, "meter", "main", directed=False)
+    either = ask(plant, queries.shortest_path, "meter", "main", directed=False)
     assert either.paths == (("meter", "spur", "pump-a", "main"),)
-    short = ask(plant, questions.shortest_path, "well", "street", Scope(steps=2))
+    short = ask(plant, queries.shortest_path, "well", "street", Scope(steps=2))
     assert (short.paths, short.cut) == ((), Cut.STEPS)
 
 
 def test_cycles_are_those_through_one_twin_or_all(plant: Mirrored) -> None:
-    assert ask(plant, questions.cycles).paths == (("loop", "spur", "loop"),)
-    assert ask(plant, questions.cycles, "spur").paths == (("spur", "loop", "spur"),)
-    assert ask(plant, questions.cycles, "pump-a").paths == ()
+    assert ask(plant, queries.cycles).paths == (("loop", "spur", "loop"),)
+    assert ask(plant, queries.cycles, "spur").paths == (("spur", "loop", "spur"),)
+    assert ask(plant, queries.cycles, "pump-a").paths == ()
 
 
 def test_a_shared_part_is_counted_and_unfolded_once(plant: Mirrored) -> None:
-    assert ask(plant, questions.parts, "machine").parts == (
+    assert ask(plant, queries.parts, "machine").parts == (
         Part("machine", 0, 0, repeated=False),
         Part("gearbox", 1, 1, repeated=False),
         Part("shaft", 2, 2, repeated=False),
@@ -132,7 +132,7 @@ def test_a_shared_part_is_counted_and_unfolded_once(plant: Mirrored) -> None:
         Part("motor", 1, 1, repeated=False),
         Part("shaft", 2, 2, repeated=True),
     )
-    backwards = ask(plant, questions.parts, "shaft", reverse=True).parts
+    backwards = ask(plant, queries.parts, "shaft", reverse=True).parts
     assert [part.twin_id for part in backwards] == [
         "shaft",
         "gearbox",
@@ -140,34 +140,34 @@ def test_a_shared_part_is_counted_and_unfolded_once(plant: Mirrored) -> None:
         "motor",
         "machine",
     ]
-    assert ask(plant, questions.parts, "spur").parts[-1] == Part("spur", 2, 1, repeated=True)
+    assert ask(plant, queries.parts, "spur").parts[-1] == Part("spur", 2, 1, repeated=True)
 
 
 def test_an_answer_names_the_limit_that_cut_it(
     plant: Mirrored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def outcome(scope: Scope) -> tuple[str, Cut | None]:
-        graph = ask(plant, questions.downstream, "main", scope)
+        graph = ask(plant, queries.downstream, "main", scope)
         return others(graph), graph.cut
 
     assert outcome(Scope(steps=2, twins=3)) == ("street house", None)
     assert outcome(Scope(steps=1)) == ("street", Cut.STEPS)
     assert outcome(Scope(twins=2)) == ("street", Cut.TWINS)
-    assert ask(plant, questions.network, Scope(twins=5)).cut is Cut.TWINS
+    assert ask(plant, queries.network, Scope(twins=5)).cut is Cut.TWINS
     monkeypatch.setattr(answers, "RELATIONSHIPS_MAX", 1)
     assert outcome(Scope()) == ("street", Cut.RELATIONSHIPS)
     monkeypatch.setattr(answers, "SECONDS_MAX", 0)
     assert outcome(Scope()) == ("", Cut.TIME)
-    assert ask(plant, questions.impact, "main").cut is Cut.TIME
+    assert ask(plant, queries.impact, "main").cut is Cut.TIME
 
 
 def test_hidden_twins_and_relationships_are_absent_and_cut_nothing(plant: Mirrored) -> None:
-    assert others(ask(plant, questions.upstream, "main", by=GUEST)) == "pump-a well"
-    assert others(ask(plant, questions.upstream, "house", by=GUEST)) == ""
-    assert others(ask(plant, questions.impact, "pump-a", by=GUEST)) == "main spur loop street"
-    tight = ask(plant, questions.downstream, "main", Scope(steps=1, twins=2), by=GUEST)
+    assert others(ask(plant, queries.upstream, "main", by=GUEST)) == "pump-a well"
+    assert others(ask(plant, queries.upstream, "house", by=GUEST)) == ""
+    assert others(ask(plant, queries.impact, "pump-a", by=GUEST)) == "main spur loop street"
+    tight = ask(plant, queries.downstream, "main", Scope(steps=1, twins=2), by=GUEST)
     assert (others(tight), tight.cut) == ("street", None)
-    hidden = arrows(ask(plant, questions.network)) - arrows(ask(plant, questions.network, by=GUEST))
+    hidden = arrows(ask(plant, queries.network)) - arrows(ask(plant, queries.network, by=GUEST))
     assert hidden == {"well>pump-b", "pump-b>main", "street>house"}
 
 
@@ -175,9 +175,9 @@ def test_hidden_twins_and_relationships_are_absent_and_cut_nothing(plant: Mirror
 def test_a_hidden_twin_is_refused_like_a_missing_one(plant: Mirrored, twin_id: str) -> None:
     for question in set(Question) - {Question.NETWORK}:
         with refused(Code.TWIN_NOT_FOUND):
-            ask(plant, questions.answer, question, twin_id, target_id="main", by=GUEST)
+            ask(plant, queries.answer, question, twin_id, target_id="main", by=GUEST)
     with refused(Code.TWIN_NOT_FOUND):
-        ask(plant, questions.shortest_path, "well", twin_id, by=GUEST)
+        ask(plant, queries.shortest_path, "well", twin_id, by=GUEST)
 
 
 def test_the_past_has_the_relationships_of_its_height_or_time(database_url: str) -> None:
@@ -195,10 +195,10 @@ def test_the_past_has_the_relationships_of_its_height_or_time(database_url: str)
         for step, expected in enumerate([set(), *(each[2] for each in story)]):
             for scope, height in ((Scope(), 1 + step), (Scope(time_us=BUILT_US + step), None)):
                 assert (
-                    arrows(ask(mirrored, questions.upstream, "c", scope, height=height)) == expected
+                    arrows(ask(mirrored, queries.upstream, "c", scope, height=height)) == expected
                 )
-                assert arrows(ask(mirrored, questions.network, scope, height=height)) == expected
-                down = ask(mirrored, questions.downstream, "a", scope, height=height)
+                assert arrows(ask(mirrored, queries.network, scope, height=height)) == expected
+                down = ask(mirrored, queries.downstream, "a", scope, height=height)
                 assert arrows(down) == expected - {"b>c"}
 
 
@@ -209,13 +209,13 @@ def test_answers_agree_with_networkx_over_the_whole_graph(tmp_path: Path) -> Non
         mirrored.run(*map(op.create_twin, whole))
         mirrored.run(*(op.relate(source, "feeds", target) for source, target in whole.edges))
         for twin in whole:
-            depths = {each.id: each.depth for each in ask(mirrored, questions.upstream, twin).twins}
+            depths = {each.id: each.depth for each in ask(mirrored, queries.upstream, twin).twins}
             assert depths == nx.single_source_shortest_path_length(whole.reverse(), twin)
             below = nx.descendants(whole, twin)
             rest = nx.restricted_view(whole, [twin], [])
             supplied = {t for other in rest.nodes - below for t in nx.descendants(rest, other)}
-            assert set(others(ask(mirrored, questions.impact, twin)).split()) == below - supplied
-        cycles = ask(mirrored, questions.cycles)
+            assert set(others(ask(mirrored, queries.impact, twin)).split()) == below - supplied
+        cycles = ask(mirrored, queries.cycles)
     assert {twin.id for twin in cycles.twins} == set().union(*nx.simple_cycles(whole)) != set()
     assert all(nx.is_path(whole, cycle) and cycle[0] == cycle[-1] for cycle in cycles.paths)
 
@@ -239,7 +239,7 @@ def test_no_question_about_a_twin_scans_a_table(tmp_path: Path) -> None:
     def questioned(view: View) -> None:
         event.listen(view.connection, "before_cursor_execute", explain)
         for scope in (Scope(), Scope(("feeds",), time_us=BUILT_US)):
-            questions.around(view, "main", scope)
+            queries.around(view, "main", scope)
 
     with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
         build(mirrored)
@@ -252,7 +252,7 @@ def test_a_predictor_is_connected_to_its_target_but_not_upstream_of_it(tmp_path:
     with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
         twins = map(op.create_twin, ("tank", "oracle"))
         mirrored.run(*twins, op.relate("oracle", "predicts", "tank"))
-        assert others(ask(mirrored, questions.upstream, "tank")) == ""
-        assert others(ask(mirrored, questions.impact, "oracle")) == ""
-        assert others(ask(mirrored, questions.around, "tank")) == "oracle"
-        assert others(ask(mirrored, questions.upstream, "tank", Scope(("predicts",)))) == "oracle"
+        assert others(ask(mirrored, queries.upstream, "tank")) == ""
+        assert others(ask(mirrored, queries.impact, "oracle")) == ""
+        assert others(ask(mirrored, queries.around, "tank")) == "oracle"
+        assert others(ask(mirrored, queries.upstream, "tank", Scope(("predicts",)))) == "oracle"

@@ -97,7 +97,7 @@ class _Share:
     """The calls that wait for room, oldest first. Each future is done once its call has room."""
 
 
-class Intake:
+class AdmissionControl:
     """The open calls of one port. Used by the event loop only."""
 
     def __init__(
@@ -291,14 +291,14 @@ class Closable:
 class OpenCall(Closable):
     """An open call and the bytes that it has reserved of its caller's share."""
 
-    _intake: Intake
+    _admission: AdmissionControl
     _share: _Share
     check: Callable[[], None]
     held_bytes: int = 0
 
     def keep(self, count: int) -> None:
         """Changes the reservation to `count` bytes."""
-        self._intake.resize(self._share, count - self.held_bytes)
+        self._admission.resize(self._share, count - self.held_bytes)
         self.held_bytes = count
 
     async def receive(self, requests: AsyncIterator[bytes]) -> bytes:
@@ -307,7 +307,7 @@ class OpenCall(Closable):
         Raises:
             LedgerError: REQUEST_TIMEOUT or MALFORMED.
         """
-        limit_s = self._intake.message_s
+        limit_s = self._admission.message_s
         try:
             async with asyncio.timeout(limit_s):
                 raw = await anext(requests, None)

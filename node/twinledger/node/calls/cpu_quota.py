@@ -20,7 +20,7 @@ BURST_S: Final = 0.5
 
 
 @dataclass(slots=True)
-class Shares:
+class CpuQuota:
     """The CPU time that each peer has used. Used by the event loop only."""
 
     clock_s: Callable[[], float] = time.monotonic

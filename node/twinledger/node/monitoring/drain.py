@@ -12,24 +12,24 @@ from typing import Any, Final
 from twinledger.consensus import ConsensusError, NodeId, Term
 from twinledger.consensus.quorum import majority
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 
 _RETRY_AFTER_US: Final = 50_000
 """Other nodes accept the write at once; the delay only keeps a client from spinning on this one."""
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("twinledger.node.monitoring.duties")  # operators filter by this name
 
 
 @dataclass(slots=True)
-class Duties:
+class Drain:
     """Takes the node out of service and back."""
 
     node_id: NodeId
     replica: Replica
     pool: Pool
-    feed: Feed[Any]
+    notifier: CommitNotifier[Any]
     draining: bool = False
 
     async def transfer(self, to: NodeId | None) -> tuple[NodeId, Term]:
@@ -61,7 +61,7 @@ class Duties:
             await asyncio.sleep(self.replica.tick_s)
         raise LedgerError(Code.TRANSFER_FAILED, f"{target} did not take over in time")
 
-    def drain(self) -> None:
+    def begin(self) -> None:
         """Stops accepting writes."""
         if not self.draining:
             logger.info("the node is draining")
@@ -101,8 +101,8 @@ class Duties:
             reasons.append("It still leads: no other voter has taken over.")
         if len(self.pool):
             reasons.append(f"Transactions that wait here to be ordered: {len(self.pool)}.")
-        if self.feed.awaited:
-            reasons.append(f"Answers that are awaited here: {self.feed.awaited}.")
+        if self.notifier.awaited:
+            reasons.append(f"Answers that are awaited here: {self.notifier.awaited}.")
         return reasons + self._lost_quorum()
 
     def _lost_quorum(self) -> list[str]:

@@ -11,14 +11,14 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
 
-_VISITOR: Final = "twinledger.visitor"
+_PRINCIPAL: Final = "twinledger.visitor"
 _MIRROR: Final = "twinledger.mirror"
 _CHECK: Final = "twinledger.check"
 
 
 @dataclass(frozen=True, slots=True)
-class Visitor:
-    """Somebody whom the guard has admitted. Two requests of one session have equal visitors.
+class Principal:
+    """Somebody whom the guard has admitted. Two requests of one session have equal principals.
 
     Attributes:
         identity: The ledger identity whose policies decide every answer.
@@ -41,44 +41,44 @@ class Visitor:
         return self.login or self.token_account or self.identity  # only a login has no slash
 
 
-def admit(scope: Scope, visitor: Visitor, mirror: Mirror, check: Callable[[], None]) -> None:
+def admit(scope: Scope, principal: Principal, mirror: Mirror, check: Callable[[], None]) -> None:
     """Records the guard's decision in a request. `check` raises once the visit has ended."""
-    scope[_VISITOR], scope[_MIRROR], scope[_CHECK] = visitor, mirror, check
+    scope[_PRINCIPAL], scope[_MIRROR], scope[_CHECK] = principal, mirror, check
 
 
-def visitor_in(scope: Scope) -> Visitor | None:
-    """Returns the visitor of a request, or None if the guard has admitted nobody."""
-    visitor: Visitor | None = scope.get(_VISITOR)
-    return visitor
+def principal_in(scope: Scope) -> Principal | None:
+    """Returns the principal of a request, or None if the guard has admitted nobody."""
+    principal: Principal | None = scope.get(_PRINCIPAL)
+    return principal
 
 
-def visitor_of(request: HTTPConnection) -> Visitor:
+def principal_of(request: HTTPConnection) -> Principal:
     """Returns who is asking, or raises LOGIN_REQUIRED."""
-    visitor = visitor_in(request.scope)
-    if visitor is None:
+    principal = principal_in(request.scope)
+    if principal is None:
         raise LedgerError(Code.LOGIN_REQUIRED)
-    return visitor
+    return principal
 
 
 def identity_of(request: HTTPConnection) -> IdentityName:
-    """Returns the identity whose policies decide the answer. Call it for each question of a page.
+    """Returns the identity whose policies decide the answer. Call it for each query of a page.
 
     Raises:
         LedgerError: LOGIN_REQUIRED or another of `Admission.check`, once the visit has ended.
     """
-    visitor = visitor_of(request)
+    principal = principal_of(request)
     request.scope[_CHECK]()
-    return visitor.identity
+    return principal.identity
 
 
 def login_of(request: HTTPConnection) -> str | None:
     """Returns the name of the login that can log out, or None if there is no session."""
-    visitor = visitor_of(request)
-    return visitor.login if visitor.session else None
+    principal = principal_of(request)
+    return principal.login if principal.session else None
 
 
 def mirror_of(request: HTTPConnection) -> Mirror:
     """Returns the mirror that answers an admitted request, or raises LOGIN_REQUIRED."""
-    visitor_of(request)
+    principal_of(request)
     mirror: Mirror = request.scope[_MIRROR]
     return mirror

@@ -22,7 +22,7 @@ from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import past_values, units
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.lookups import of_series
-from twinledger.mirror.reading.view import Allowance, View
+from twinledger.mirror.reading.view import Budget, View
 from twinledger.predictions import form, scoring
 from twinledger.predictions.form import (
     Prediction,
@@ -36,7 +36,7 @@ PREDICTIONS_MAX: Final = 500
 POINTS_MAX: Final = 50_000
 """Older predictions are left out once the newer ones have so many points."""
 SAMPLES_MAX: Final = 200_000
-"""The most samples that one question reads as outcomes; it reads as many to check inputs."""
+"""The most samples that one query reads as outcomes; it reads as many to check inputs."""
 INPUTS_MAX: Final = 1_000
 EVENTS_MAX: Final = 200
 
@@ -163,7 +163,7 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
     query = query.where(_CHANGES.height <= view.height, ~_CHANGES.removed)
     query = query.order_by(_CHANGES.version.desc()).limit(limit + 1)
     rows = view.rows(query) if view.visibility.reads(predictor, _KEY) else ()
-    view = replace(view, allowance=Allowance())  # a page has several scores, each of many items
+    view = replace(view, budget=Budget())  # a page has several scores, each of many items
     stored, examined, points, fault = list[_Stored](), 0, 0, ""
     for row in rows[:limit]:
         value = past_values.changed_value(view, predictor, row)
@@ -224,7 +224,7 @@ def _span_us(stored: list[_Stored]) -> tuple[int, int]:
 
 
 class _InputChecker:
-    """Checks inputs until one question has read enough."""
+    """Checks inputs until one query has read enough."""
 
     def __init__(self, view: View) -> None:
         self._view = view

@@ -16,7 +16,7 @@ Outcome = TypeVar("Outcome")
 
 
 @dataclass(slots=True)
-class Feed(Generic[Outcome]):
+class CommitNotifier(Generic[Outcome]):
     """The waiting callers, on the event loop. `Outcome` is the result that a submitter gets."""
 
     height: int

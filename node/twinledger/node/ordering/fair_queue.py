@@ -38,7 +38,7 @@ class _Queue:
     waiting: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
 
 
-class Turns(Generic[Item]):
+class FairQueue(Generic[Item]):
     """A fair queue of items. True while it is not empty."""
 
     def __init__(self, turn: int) -> None:

@@ -14,18 +14,23 @@ from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import CallSender, FairShares, Intake, OpenCall
+from twinledger.node.calls.admission_control import (
+    AdmissionControl,
+    CallSender,
+    FairShares,
+    OpenCall,
+)
 from twinledger.node.serving import Ports
 
 FOR_EVER_S = 1e6
 MESSAGE = 10
 
 
-def intake(
+def admission(
     *, each: int = 20, calls: int = 4096, patience_s: float = 0, message_s: float = FOR_EVER_S
-) -> Intake:
+) -> AdmissionControl:
     """Four parties share room for 64 messages, 8 of which are kept for each."""
-    return Intake(
+    return AdmissionControl(
         MESSAGE,
         bytes_each=each,
         bytes_all=64 * MESSAGE,
@@ -38,12 +43,12 @@ def intake(
 
 
 def call(
-    port: Intake, caller: str, party: str = "", check: Callable[[], None] = lambda: None
+    port: AdmissionControl, caller: str, party: str = "", check: Callable[[], None] = lambda: None
 ) -> AbstractAsyncContextManager[OpenCall]:
     return port.open(CallSender(caller, party or caller, check))
 
 
-async def outcome(port: Intake, caller: str, party: str = "") -> str:
+async def outcome(port: AdmissionControl, caller: str, party: str = "") -> str:
     try:
         async with call(port, caller, party):
             return "let in"
@@ -51,7 +56,9 @@ async def outcome(port: Intake, caller: str, party: str = "") -> str:
         return error.code
 
 
-async def fill(port: Intake, calls: AsyncExitStack, party: str, held: int = MESSAGE) -> int:
+async def fill(
+    port: AdmissionControl, calls: AsyncExitStack, party: str, held: int = MESSAGE
+) -> int:
     """Open calls of one new caller after the other until no more is let in; return how many."""
     count = 0
     while await outcome(port, f"{party}/{count}", party) == "let in":
@@ -71,7 +78,7 @@ async def settled() -> None:
 async def test_a_party_gets_its_reserved_share_whatever_others_have_open(
     held: int,
 ) -> None:
-    port = intake()
+    port = admission()
     async with AsyncExitStack() as calls:
         counts = [await fill(port, calls, party, held) for party in ("devices", "admins", "more")]
         assert counts == [24, 16, 12]
@@ -89,7 +96,7 @@ def test_a_party_leaves_as_much_of_the_unreserved_share_as_it_takes() -> None:
 
 @looped
 async def test_a_caller_that_uses_up_its_share_is_refused_and_others_are_not() -> None:
-    port = intake()
+    port = admission()
     async with call(port, "device"), call(port, "device"):
         assert await outcome(port, "device") == Code.OVERLOADED
         async with call(port, "other device"):
@@ -100,7 +107,7 @@ async def test_a_caller_that_uses_up_its_share_is_refused_and_others_are_not() -
 
 @looped
 async def test_a_call_is_charged_only_for_bytes_that_have_arrived() -> None:
-    port = intake()
+    port = admission()
     async with AsyncExitStack() as calls:
         for _ in range(11):
             (await calls.enter_async_context(call(port, "device"))).keep(1)
@@ -111,7 +118,7 @@ async def test_a_call_is_charged_only_for_bytes_that_have_arrived() -> None:
 
 @looped
 async def test_many_calls_at_once_are_read_one_after_the_other() -> None:
-    port, reading, most = intake(patience_s=FOR_EVER_S), 0, 0
+    port, reading, most = admission(patience_s=FOR_EVER_S), 0, 0
 
     async def read() -> None:
         nonlocal reading, most
@@ -129,7 +136,7 @@ async def test_many_calls_at_once_are_read_one_after_the_other() -> None:
 
 @looped
 async def test_open_calls_of_a_caller_are_bounded_however_little_they_send() -> None:
-    port = intake(calls=2)
+    port = admission(calls=2)
     async with call(port, "device") as first, call(port, "device") as second:
         first.keep(0)
         second.keep(0)
@@ -138,7 +145,7 @@ async def test_open_calls_of_a_caller_are_bounded_however_little_they_send() -> 
 
 
 def test_unread_answers_are_bounded_and_one_of_any_size_passes() -> None:
-    port = intake(each=20)
+    port = admission(each=20)
     caller, neighbour, stranger = (
         CallSender(name, party, lambda: None) for name, party in ("aa", "ba", "cb")
     )
@@ -164,7 +171,7 @@ async def silence() -> AsyncIterator[bytes]:
 
 @looped
 async def test_a_call_whose_message_does_not_come_in_time_is_ended() -> None:
-    port = intake(message_s=0)
+    port = admission(message_s=0)
     with refused(Code.REQUEST_TIMEOUT):
         async with call(port, "device") as room:
             await room.receive(silence())
@@ -173,7 +180,7 @@ async def test_a_call_whose_message_does_not_come_in_time_is_ended() -> None:
 
 @looped
 async def test_open_calls_of_a_caller_end_when_it_loses_its_rights() -> None:
-    port, revoked = intake(), False
+    port, revoked = admission(), False
 
     def check() -> None:
         if revoked:
@@ -200,13 +207,13 @@ async def test_open_calls_of_a_caller_end_when_it_loses_its_rights() -> None:
 @looped
 async def test_open_calls_of_all_of_a_member_end_when_it_is_removed() -> None:
     """In the block of its removal nothing is written of its identities."""
-    port, state = intake(), World.of(2)
+    port, state = admission(), World.of(2)
     looked_at = list[str]()
     async with AsyncExitStack() as calls:
         for caller in ("a/device", "a/admin", "b/admin", "ab/device"):
             check = partial(looked_at.append, caller)
             await calls.enter_async_context(call(port, caller, check=check))
-        ports = cast("Ports", SimpleNamespace(_intake=port))
+        ports = cast("Ports", SimpleNamespace(_admission=port))
         before = set(state.leaves)
         bury_member(state, state.consortium.members[0], 9)
         Ports.executed(ports, state.leaves.keys() - before)
@@ -227,7 +234,7 @@ def make_room(room: OpenCall) -> None:
 async def test_a_caller_that_leaves_while_waiting_leaves_nothing_behind(
     just_before: Callable[[OpenCall], None],
 ) -> None:
-    port = intake(each=10, patience_s=FOR_EVER_S)
+    port = admission(each=10, patience_s=FOR_EVER_S)
     async with call(port, "device") as room:
         waiting = asyncio.create_task(outcome(port, "device"))
         await settled()

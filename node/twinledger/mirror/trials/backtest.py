@@ -87,7 +87,7 @@ class _Values(dict[str, Write]):
 
 
 @dataclass(slots=True)
-class Judge:
+class Backtest:
     """One rule and one twin.
 
     Attributes:

@@ -23,11 +23,11 @@ WAITING_MAX: Final = 32_768
 
 Key = TypeVar("Key", bound=Hashable)
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("twinledger.node.content.chores")  # operators filter by this name
 
 
 @dataclass(slots=True)
-class Chores(Generic[Key]):
+class RetryQueue(Generic[Key]):
     """The chores of one kind. Used by the event loop only."""
 
     work: Callable[[str, Key], Awaitable[bool]]

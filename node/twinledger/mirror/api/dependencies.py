@@ -1,4 +1,4 @@
-"""Runs a route's questions as its visitor, and declares the parameters that routes share."""
+"""Runs a route's queries as its principal, and declares the parameters that routes share."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -16,7 +16,7 @@ from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, time_of
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.web.visitors import identity_of, mirror_of
+from twinledger.mirror.web.principals import identity_of, mirror_of
 
 Answer = TypeVar("Answer")
 
@@ -33,7 +33,7 @@ _COMPACT_DATE: Final = re.compile(r"20[1-9][0-9]((0[1-9]|1[0-2])[0-3][0-9]([0-9]
 
 
 @dataclass(frozen=True, slots=True)
-class Asking:
+class ApiRequest:
     """One request to the API.
 
     Attributes:
@@ -53,15 +53,15 @@ class Asking:
 
     @property
     def identity(self) -> IdentityName:
-        """The identity whose policies decide. Raises once the visitor's login has ended."""
+        """The identity whose policies decide. Raises once the principal's login has ended."""
         return identity_of(self.request)
 
     async def ask(
-        self, question: Callable[..., Answer], /, *args: Any, at: str | None = None, **kwargs: Any
+        self, query: Callable[..., Answer], /, *args: Any, at: str | None = None, **kwargs: Any
     ) -> Answer:
         """Returns ``question(view, *args, **kwargs)``; `at` is the parameter of that name."""
         height = await self._height(at)
-        return await self.mirror.ask(self.identity, question, *args, at=height, **kwargs)
+        return await self.mirror.ask(self.identity, query, *args, at=height, **kwargs)
 
     async def _height(self, at: str | None) -> int | None:
         number = time_of("at", at)
@@ -83,15 +83,15 @@ async def read_body(request: Request, bytes_max: Mapping[str, int]) -> tuple[str
     return media_type, bytes(content)
 
 
-async def _asking(request: Request) -> Asking:
-    # A misspelt parameter must not be ignored: the answer would be to another question.
+async def _api_request(request: Request) -> ApiRequest:
+    # A misspelt parameter must not be ignored: the answer would be to another query.
     for name, _ in _undeclared(request):
         raise LedgerError(Code.BAD_REQUEST, _unknown(request, name))
     _check_times(request)
-    return Asking(request)
+    return ApiRequest(request)
 
 
-async def _filtering(request: Request) -> Asking:
+async def _filtering(request: Request) -> ApiRequest:
     pairs = _undeclared(request)
     for name, _ in pairs:
         if name in _NOT_CONDITIONS:
@@ -101,7 +101,7 @@ async def _filtering(request: Request) -> Asking:
             )
             raise LedgerError(Code.BAD_REQUEST, detail)
     _check_times(request)
-    return Asking(request, filters.parse(pairs))
+    return ApiRequest(request, filters.parse(pairs))
 
 
 def _unknown(request: Request, name: str) -> str:
@@ -110,7 +110,7 @@ def _unknown(request: Request, name: str) -> str:
 
 
 def _check_times(request: Request) -> None:
-    """Refuses times that are valid, but would give an empty answer to another question."""
+    """Refuses times that are valid, but would give an empty answer to another query."""
     parameters = request.query_params
     for name in ("from", "to", "time", "since", "until"):
         if _COARSE_TIME.fullmatch(text := parameters.get(name, "")):
@@ -135,9 +135,9 @@ def _declared(dependant: Dependant) -> Iterator[str]:
         yield from _declared(each)
 
 
-Asker = Annotated[Asking, Depends(_asking)]
+Asker = Annotated[ApiRequest, Depends(_api_request)]
 """For a route that refuses parameters that it does not declare."""
-FilteringAsker = Annotated[Asking, Depends(_filtering)]
+FilteringAsker = Annotated[ApiRequest, Depends(_filtering)]
 """For a route that reads them as a filter on twins; give it `FILTERS` as `openapi_extra`."""
 
 

@@ -1,11 +1,11 @@
-"""Chores are fair between parties, are repeated until they succeed, and never raise."""
+"""Retries are fair between parties, are repeated until they succeed, and never raise."""
 
 import asyncio
 
 from tests.unit.client.looped import looped, until
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.content import chores as module
-from twinledger.node.content.chores import Chores
+from twinledger.node.content import retry_queue as module
+from twinledger.node.content.retry_queue import RetryQueue
 
 
 @looped
@@ -16,13 +16,13 @@ async def test_a_party_whose_chores_hang_delays_no_other() -> None:
         begun.append(key)
         return await asyncio.Event().wait()
 
-    chores = Chores(hang, workers_each=2)
+    retry_queue = RetryQueue(hang, workers_each=2)
     for key in "abc":
-        chores.add("hostile", key)
-    chores.add("honest", "d")
+        retry_queue.add("hostile", key)
+    retry_queue.add("honest", "d")
     await until(lambda: "d" in begun)
-    assert (begun, chores.queued("hostile")) == (["a", "b", "d"], 1)
-    await chores.close()
+    assert (begun, retry_queue.queued("hostile")) == (["a", "b", "d"], 1)
+    await retry_queue.close()
 
 
 @looped
@@ -34,15 +34,15 @@ async def test_a_party_whose_chores_never_succeed_fills_only_its_own_room(monkey
         begun.append(key)
         return False
 
-    chores = Chores(fail, workers_each=1)
+    retry_queue = RetryQueue(fail, workers_each=1)
     for key in "abc":
-        chores.add("hostile", key)
+        retry_queue.add("hostile", key)
     await until(lambda: "b" in begun)
-    chores.add("hostile", "d")
-    chores.add("honest", "e")
+    retry_queue.add("hostile", "d")
+    retry_queue.add("honest", "e")
     await until(lambda: begun.count("b") > 1)
     assert set(begun) == set("abe")
-    await chores.close()
+    await retry_queue.close()
 
 
 @looped
@@ -58,10 +58,10 @@ async def test_a_chore_is_repeated_until_it_succeeds_whatever_it_raises(
             raise outcome
         return bool(outcome)
 
-    chores = Chores(work, workers_each=1)
-    chores.add("maker", "a")
+    retry_queue = RetryQueue(work, workers_each=1)
+    retry_queue.add("maker", "a")
     await until(lambda: not outcomes)
-    await chores.close()
+    await retry_queue.close()
     assert caplog.text.count("unexpected error") == 1
 
 
@@ -72,14 +72,14 @@ async def test_a_chore_that_is_added_while_it_runs_is_done_once_more_afterwards(
     async def work(_party: str, key: str) -> bool:
         steps.append("begin")
         if len(steps) == 1:
-            chores.add("maker", key)
-            chores.add("other", key)
+            retry_queue.add("maker", key)
+            retry_queue.add("other", key)
         await asyncio.sleep(0)
         steps.append("end")
         return True
 
-    chores: Chores[str] = Chores(work, workers_each=2)
-    chores.add("maker", "a")
+    retry_queue: RetryQueue[str] = RetryQueue(work, workers_each=2)
+    retry_queue.add("maker", "a")
     await until(lambda: len(steps) >= 4)
-    await chores.close()
+    await retry_queue.close()
     assert steps == ["begin", "end"] * 2

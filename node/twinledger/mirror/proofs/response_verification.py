@@ -1,4 +1,4 @@
-"""Proves an answer that a visitor already has: the proof itself must say what that answer says.
+"""Proves an answer that a principal already has: the proof itself must say what that answer says.
 
 `proving` compares a proof with the tables as they are at that moment, and with some of their rows.
 The answer may have come from other rows, or from tables that were changed and then changed back.
@@ -49,7 +49,7 @@ _FIELDS_CHANGED: Final = {
 }
 
 
-class Vouched(NamedTuple):
+class VerifiedResponse(NamedTuple):
     """A proof that agrees with an answer, and the part of the answer that it lacks, if any."""
 
     proof: Proof
@@ -58,7 +58,7 @@ class Vouched(NamedTuple):
 
 async def for_value(
     mirror: Mirror, identity: str, twin_id: str, value: Value, *, with_author: bool = False
-) -> Vouched:
+) -> VerifiedResponse:
     """Returns the proof of a value, with its time and its authors.
 
     A series' record does not say who recorded its last sample. So `with_author` prefers the
@@ -80,25 +80,27 @@ async def for_value(
     if value.version is None and (leaf is None or leaf.origin != value.origin):
         raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
     if not isinstance(claim, PropertyClaim):
-        return Vouched(proof, _gap_in_update(_update_in(proof, twin_id, value.version), value))
+        return VerifiedResponse(
+            proof, _gap_in_update(_update_in(proof, twin_id, value.version), value)
+        )
     if leaf is None or leaf.origin is None:
         raise comparing.difference(subject)
     require_equal(True, same(leaf.decoded, value.value), subject)
     if leaf.span:
         require_equal(leaf.span[-1], value.time_us, subject)
-        return Vouched(proof, _NO_AUTHOR)
+        return VerifiedResponse(proof, _NO_AUTHOR)
     _require_origin(leaf.origin, value.origin, subject)
     require_equal(leaf.origin.effective_time_us, value.time_us, subject)
-    return Vouched(proof)
+    return VerifiedResponse(proof)
 
 
-async def for_link(mirror: Mirror, identity: str, link: Link) -> Vouched:
+async def for_link(mirror: Mirror, identity: str, link: Link) -> VerifiedResponse:
     """Returns the proof that a relationship was made."""
     value = Value(link.key, None, link.origin.effective_time_us, link.version, link.origin)
     return await for_value(mirror, identity, link.source_id, value)
 
 
-async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> Vouched:
+async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> VerifiedResponse:
     """Returns the proof of an update and of the values that it wrote, but not of earlier ones."""
     twin_id, version = entry.update.twin_id, entry.update.version
     proof = await proving.prove_update(mirror, identity, twin_id, version)
@@ -117,20 +119,20 @@ async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> Vouc
                 require_equal(True, same(change.value, each.new), subject)
         else:
             require_equal(True, each.key in _FIELDS_CHANGED.get(update.kind or "", ()), subject)
-    return Vouched(proof, gap)
+    return VerifiedResponse(proof, gap)
 
 
-async def for_content(mirror: Mirror, identity: str, content: Content) -> Vouched:
+async def for_content(mirror: Mirror, identity: str, content: Content) -> VerifiedResponse:
     """Returns the proof of the update that committed to a version of a private value or file."""
     proof = await proving.prove_update(mirror, identity, content.twin_id, content.number)
     update, subject = _update_in(proof, content.twin_id, content.number), str(content.reference)
     put = update.operation.put_content
     require_equal((put.path, put.commitment), (content.path, content.commitment), subject)
     _require_origin(update.origin, content.origin, subject)
-    return Vouched(proof, "")
+    return VerifiedResponse(proof, "")
 
 
-async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouched:
+async def for_request(mirror: Mirror, identity: str, command: Command) -> VerifiedResponse:
     """Returns the proof that a command was sent, without its answer."""
     proof = await proving.prove_update(mirror, identity, command.twin_id, command.number)
     update = _update_in(proof, command.twin_id, command.number)
@@ -138,7 +140,7 @@ async def for_request(mirror: Mirror, identity: str, command: Command) -> Vouche
     require_equal((sent.name, update.origin.authors[0]), (command.name, command.sender), subject)
     signed = from_message(sent.value) if sent.HasField("value") else None
     require_equal(True, same(signed, command.value), subject)
-    return Vouched(proof)
+    return VerifiedResponse(proof)
 
 
 def _update_in(proof: Proof, twin_id: str, version: int | None) -> TwinUpdate:

@@ -79,7 +79,7 @@ def fate_of(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Survey:
+class StoreDiff:
     """The differences between the store and the state, at one path.
 
     Attributes:
@@ -110,7 +110,7 @@ class Survey:
         is_intact: Callable[[Reference], bool],
         member: str,
         now_us: int,
-    ) -> "Survey":
+    ) -> "StoreDiff":
         """Compares a path's items with a state, one at a time."""
         content = find_content(state, *path)
         due: dict[Fate, list[Listing]] = {Fate.ERASED: [], Fate.UNWANTED: []}

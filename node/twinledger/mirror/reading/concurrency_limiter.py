@@ -36,7 +36,7 @@ class _Share:
     requests: int = 0
 
 
-class Turns:
+class ConcurrencyLimiter:
     """The turns at one thing, for one event loop."""
 
     def __init__(

@@ -11,17 +11,17 @@ from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.monitoring.duties import Duties
+from twinledger.node.monitoring.drain import Drain
 
 WAITING = TransactionId(b"waits".ljust(32, b"\0"))
 
-Story = Callable[[Led, Duties], Coroutine[Any, Any, None]]
+Story = Callable[[Led, Drain], Coroutine[Any, Any, None]]
 
 
 def run_story(story: Story) -> None:
     async def run() -> None:
         node = Led()
-        await story(node, Duties(ME, node.replica, node.pool, node.feed))
+        await story(node, Drain(ME, node.replica, node.pool, node.notifier))
 
     asyncio.run(run())
 
@@ -33,19 +33,19 @@ def leading(node: Led) -> None:
 
 
 def test_a_non_leader_hands_nothing_over_and_names_the_leader() -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         node.take_block(b"one")
         with pytest.raises(LedgerError) as refused:
-            await duties.transfer(None)
+            await drain.transfer(None)
         assert (refused.value.code, refused.value.detail) == (Code.NOT_LEADING, "before leads")
 
     run_story(story)
 
 
 def test_leadership_goes_to_the_named_node_and_the_answer_names_the_leader() -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         leading(node)
-        handing = asyncio.create_task(duties.transfer(BEFORE))
+        handing = asyncio.create_task(drain.transfer(BEFORE))
         await asyncio.sleep(0)
         assert node.core.transferee == BEFORE
         node.follow(term=3)
@@ -56,61 +56,61 @@ def test_leadership_goes_to_the_named_node_and_the_answer_names_the_leader() -> 
 
 @pytest.mark.parametrize("to", [NodeId("stranger"), ME])
 def test_leadership_goes_only_to_another_voter(to: NodeId) -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         leading(node)
         with refused(Code.TRANSFER_FAILED):
-            await duties.transfer(to)
+            await drain.transfer(to)
         assert node.replica.leads
 
     run_story(story)
 
 
 def test_a_transfer_that_nobody_takes_up_is_reported_as_failed() -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         leading(node)
         with refused(Code.TRANSFER_FAILED, BEFORE):
-            await duties.transfer(None)
+            await drain.transfer(None)
 
     run_story(story)
 
 
 def test_a_leader_that_drains_takes_no_writes_and_hands_over_whenever_it_leads() -> None:
-    async def story(node: Led, duties: Duties) -> None:
-        assert duties.refusal() is None
+    async def story(node: Led, drain: Drain) -> None:
+        assert drain.refusal() is None
         leading(node)
-        duties.drain()
+        drain.begin()
         assert node.core.transferee == BEFORE
-        refusal = duties.refusal()
+        refusal = drain.refusal()
         assert refusal is not None
         assert (refusal.code, refusal.retry_after_us > 0) == (Code.DRAINING, True)
-        assert duties.waits_for()[0] == "It still leads: no other voter has taken over."
-        duties.undo()
-        assert duties.refusal() is None
+        assert drain.waits_for()[0] == "It still leads: no other voter has taken over."
+        drain.undo()
+        assert drain.refusal() is None
 
     run_story(story)
 
 
 @pytest.mark.parametrize("behind_s", [60, 3_600])
 def test_of_two_whose_clocks_are_far_apart_the_one_that_is_behind_leads(behind_s: int) -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         leading(node)
-        duties.look()
+        drain.look()
         node.hear_time(-behind_s * 1_000_000)
-        duties.look()
+        drain.look()
         assert node.core.transferee == (BEFORE if behind_s > 600 else None)
 
     run_story(story)
 
 
 def test_draining_waits_for_work_in_progress() -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         node.connect()
         node.take_block(b"one")
         assert node.add(b"waits") == WAITING
         outcomes: list[Any] = []
-        node.feed.subscribe(WAITING, outcomes.append)
-        duties.drain()
-        first, second = duties.waits_for()[:2]
+        node.notifier.subscribe(WAITING, outcomes.append)
+        drain.begin()
+        first, second = drain.waits_for()[:2]
         assert first == "Transactions that wait here to be ordered: 1."
         assert second == "Answers that are awaited here: 1."
 
@@ -118,11 +118,11 @@ def test_draining_waits_for_work_in_progress() -> None:
 
 
 def test_a_node_that_the_quorum_depends_on_is_not_safe_to_stop() -> None:
-    async def story(node: Led, duties: Duties) -> None:
+    async def story(node: Led, drain: Drain) -> None:
         node.connect()
         node.take_block(b"one")
-        duties.drain()
-        (reason,) = duties.waits_for()
+        drain.begin()
+        (reason,) = drain.waits_for()
         assert reason.startswith("Without it 1 of 2 voters answer, and a majority is 2")
 
     run_story(story)

@@ -12,7 +12,7 @@ from tests.unit.predictions.samples import anomaly, forecast
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
-from twinledger.mirror.predictions import questions
+from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.form import PredictionInput, digest_of
@@ -73,7 +73,7 @@ def mirrored(request):
 
 
 def test_each_forecast_is_judged_by_what_the_ledger_had_at_its_own_block(mirrored):
-    card = ask(mirrored, questions.score, "good")
+    card = ask(mirrored, queries.score, "good")
     score = card.forecast
     assert (score.compared, score.hindsight, score.mae, score.bias) == (2, 1, 1.0, 0.0)
     assert [each.forecast.skill for each in card.predictions] == [0.75, 0.5]
@@ -84,61 +84,61 @@ def test_an_outcome_in_the_forecasts_own_block_is_hindsight(mirrored):
     copy = forecast({5: 3.0}, twin="basin")
     creations = map(op.create_twin, ("basin", "copier"))
     mirrored.run(*creations, op.record("basin", {"level": [(5, 3.0)]}), *predict("copier", copy))
-    score = ask(mirrored, questions.score, "copier").forecast
+    score = ask(mirrored, queries.score, "copier").forecast
     assert (score.compared, score.hindsight) == (0, 1)
 
 
 def test_an_input_matches_only_if_the_ledger_had_just_that_before_the_prediction(mirrored):
     def checks(predictor):
-        return [each.input_check for each in ask(mirrored, questions.score, predictor).predictions]
+        return [each.input_check for each in ask(mirrored, queries.score, predictor).predictions]
 
     assert checks("good") == [InputCheck.MATCHES] * 2
     assert checks("liar") == [InputCheck.UNCHECKED, *[InputCheck.DIFFERS] * 3]
 
 
 def test_a_sample_of_any_type_is_an_event(mirrored):
-    score = ask(mirrored, questions.score, "alarm").anomaly
+    score = ask(mirrored, queries.score, "alarm").anomaly
     assert (score.caught, score.mean_lead_us, score.false_alarms) == (1, 3, 0)
 
 
 def test_a_score_tells_nothing_about_a_hidden_series(mirrored):
-    card = ask(mirrored, questions.score, "good", by=GUEST)
+    card = ask(mirrored, queries.score, "good", by=GUEST)
     assert (card.readable, card.forecast.waiting, card.forecast.hindsight) == (False, 3, 0)
     assert {each.input_check for each in card.predictions} == {InputCheck.UNCHECKED}
-    score = ask(mirrored, questions.score, "alarm", by=GUEST).anomaly
+    score = ask(mirrored, queries.score, "alarm", by=GUEST).anomaly
     assert (score.events, score.false_alarms, score.waiting) == ((), 0, 1)
 
 
 def test_hidden_predictions_are_neither_listed_nor_scored(mirrored):
-    assert len(ask(mirrored, questions.predictors, "tank").predictors) == 4
-    assert ask(mirrored, questions.predictors, "tank", by=GUEST).predictors == ("alarm", "good")
+    assert len(ask(mirrored, queries.predictors, "tank").predictors) == 4
+    assert ask(mirrored, queries.predictors, "tank", by=GUEST).predictors == ("alarm", "good")
     with refused(Code.NO_PREDICTION):
-        ask(mirrored, questions.score, "liar", by=GUEST)
+        ask(mirrored, queries.score, "liar", by=GUEST)
     with refused(Code.TWIN_NOT_FOUND):
-        ask(mirrored, questions.score, "junk", by=GUEST)
+        ask(mirrored, queries.score, "junk", by=GUEST)
 
 
 def test_a_predictor_without_a_valid_prediction_is_told_the_fault(mirrored):
     with refused(Code.NO_PREDICTION) as caught:
-        ask(mirrored, questions.score, "junk")
+        ask(mirrored, queries.score, "junk")
     assert "twin must be of the type str" in caught.value.detail
 
 
 def test_the_work_is_bounded_and_the_answer_says_what_was_left_out(mirrored, monkeypatch):
-    assert not ask(mirrored, questions.score, "good", limit=1).complete
-    monkeypatch.setattr(questions, "POINTS_MAX", 2)
-    monkeypatch.setattr(questions, "SAMPLES_MAX", 2)
-    card = ask(mirrored, questions.score, "good")
+    assert not ask(mirrored, queries.score, "good", limit=1).complete
+    monkeypatch.setattr(queries, "POINTS_MAX", 2)
+    monkeypatch.setattr(queries, "SAMPLES_MAX", 2)
+    card = ask(mirrored, queries.score, "good")
     assert (card.complete, [each.input_check for each in card.predictions]) == (
         False,
         ["unchecked"],
     )
-    monkeypatch.setattr(questions, "SAMPLES_MAX", 1)
+    monkeypatch.setattr(queries, "SAMPLES_MAX", 1)
     with refused(Code.ANSWER_TOO_LARGE):
-        ask(mirrored, questions.score, "good")
+        ask(mirrored, queries.score, "good")
 
 
 def test_samples_that_an_input_only_passes_over_use_up_the_bound_too(mirrored, monkeypatch):
-    monkeypatch.setattr(questions, "SAMPLES_MAX", 6)  # each input spans five, and names two
-    card = ask(mirrored, questions.score, "good")
+    monkeypatch.setattr(queries, "SAMPLES_MAX", 6)  # each input spans five, and names two
+    card = ask(mirrored, queries.score, "good")
     assert [each.input_check for each in card.predictions] == ["matches", "unchecked"]

@@ -194,7 +194,7 @@ def answer(
     target_id: str | None = None,
     backwards: bool = False,
 ) -> Graph:
-    """Answers a question that a visitor chose.
+    """Answers a question that a principal chose.
 
     `backwards` lets a path follow relationships backwards too, and reverses a parts list.
 
