@@ -113,7 +113,7 @@ def test_two_nodes_write_by_the_right_time_when_the_leaders_clock_is_ahead(ahead
 
 @pytest.mark.parametrize("remedy", ["set the clock", "start the third node"])
 def test_two_nodes_follow_a_clock_that_is_far_behind_until_writes_stop(remedy: str) -> None:
-    """The cost of decision 0027: to the nodes this is the same as a leader that is a day ahead."""
+    """To the nodes this is the same as a leader that is a day ahead (docs/design/consensus.md)."""
     with two_of_three() as (world, right, wrong):
         wrong.machine.ahead_s = -DAY_S
         world.until(lambda: leads(wrong), "the node that is behind leads")

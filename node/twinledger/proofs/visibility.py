@@ -3,8 +3,8 @@
 A proof discloses more than its subject: the whole transaction around an update, or the key next to
 an absent one. So some things that a caller may read are not proven to it. Nothing that it may not
 read is ever proven to it. The hashes of a neighbour are disclosed only for the empty periods of a
-series, without which no range of totals could be proven (decision 0036). And a receipt names the
-twins that rules changed after its transaction, with their versions, even if they are hidden.
+series, without which no range of totals could be proven (docs/design/twins.md). And a receipt names
+the twins that rules changed after its transaction, with their versions, even if they are hidden.
 
 A node asks before it builds a claim, and a mirror before it passes on a proof from its node.
 """

@@ -1,7 +1,7 @@
 """Trace: the twins upstream or downstream of a twin, nearest first.
 
 A node answers it so that a client knows what to have proven. Its cost has a fixed ceiling; larger
-questions go to a mirror (decision 0044).
+questions go to a mirror (docs/design/mirror.md).
 """
 
 from collections.abc import Callable, Collection, Iterable

@@ -1,4 +1,4 @@
-"""How ints and doubles mix in a property (decision 0033).
+"""How ints and doubles mix in a property (docs/design/twins.md).
 
 Many sources cannot tell ``5`` from ``5.0``: JavaScript writes both as ``5``. So a double stays a
 double when it meets an int. An int is never rounded to make that happen.

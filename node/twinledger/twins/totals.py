@@ -1,8 +1,8 @@
 """The totals of a series for each hour, day and month of UTC: leaves of the state tree.
 
-Samples stay in their blocks, which nodes may prune; totals stay for ever (decision 0036). A period
-without samples has no leaf. Sums and digests advance sample by sample in the order of recording, so
-they do not depend on how the samples were cut into batches.
+Samples stay in their blocks, which nodes may prune; totals stay for ever (docs/design/twins.md). A
+period without samples has no leaf. Sums and digests advance sample by sample in the order of
+recording, so they do not depend on how the samples were cut into batches.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The HTTP server: who is asking, and whether they may (decision 0043).
+"""The HTTP server: who is asking, and whether they may (docs/design/mirror.md).
 
 The other parts use `settings`, `server`, `guard`, `principals` and `errors`.
 

@@ -2,7 +2,7 @@
 
 A round costs a sync, a message to every peer and a check of their signatures, whether it covers one
 head or thirty. So a node that has just signed pauses before it signs again, unless a caller at some
-node waits for a certificate (decision 0048).
+node waits for a certificate (docs/design/node.md).
 """
 
 import asyncio

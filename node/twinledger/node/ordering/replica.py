@@ -194,7 +194,7 @@ class Replica:
 
         It is a node whose clock is behind, because all nodes accept its blocks. Returns None also
         while some clock is still unknown. The successor's clock may be the wrong one, by any
-        amount: decision 0027 explains why it is followed.
+        amount: docs/design/consensus.md explains why it is followed.
         """
         if not self.leads or self.block_time_us() is not None:
             return None

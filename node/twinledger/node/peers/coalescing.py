@@ -3,7 +3,7 @@
 A busy leader need not announce each commit, because its next Append carries the commit index, and a
 follower's answer to an announcement only repeats its last acknowledgement. Such a message is held,
 and then replaced by the next of its kind or sent with the next of another. To Raft that is a lost
-or a delayed message, which is always safe (decision 0048).
+or a delayed message, which is always safe (docs/design/node.md).
 """
 
 import asyncio

@@ -3,7 +3,7 @@
 A simulation is free and leaves no trace, so even a bare "it would be refused" can disclose a
 value: whether an increment overflows, for example. Filtering the answer is therefore not enough.
 The input is filtered instead: execution sees only what the caller may read (`_ReadableState`), and
-everything that follows from that may be returned. Decision 0040 has the alternatives.
+everything that follows from that may be returned. docs/design/twins.md has the alternatives.
 
 There is one exception. A client asks which paths are private by simulating null for them, before it
 hands their values to another member's node. So null for a private path is PROPERTY_IS_PRIVATE

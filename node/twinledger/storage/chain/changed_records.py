@@ -4,7 +4,7 @@ A block's records are stored in the batch that applies it, in parts of bounded s
 their wire format. A block that changed nothing has one empty part, so a missing first part always
 means that the block's records are not kept. The kept blocks are consecutive and end at the newest.
 
-Nothing else in a node reads them, and snapshots leave them out (decision 0042).
+Nothing else in a node reads them, and snapshots leave them out (docs/design/mirror.md).
 """
 
 import struct

@@ -150,7 +150,7 @@ class NewestState:
 def open_database(path: Path, *, create: bool = False) -> Database:
     """Opens the LevelDB of a chain, as `Database` does.
 
-    It is not compressed, because LevelDB rewrites each record several times (decision 0047).
+    It is not compressed, because LevelDB rewrites each record several times (docs/design/state.md).
     """
     return Database(
         path,

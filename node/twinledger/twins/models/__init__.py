@@ -2,7 +2,7 @@
 
 A `Model` message is checked by itself (`read_model`), then compiled with the models that it names
 into one table (`compile_model`). The state holds both. A write reads only the table of its twin's
-model (`model_of`) and searches it in place, so there is no cache to miss (decision 0034).
+model (`model_of`) and searches it in place, so there is no cache to miss (docs/design/twins.md).
 
 Read in this order: ``table`` (the compiled form), ``definition`` (a model by itself), ``compiling``
 (with its parents and components), ``checking`` (names and values), ``standard`` (the schemas that

@@ -1,4 +1,4 @@
-"""Decision 0004: a new leader makes no block before it has executed its own no-op."""
+"""A new leader makes no block before it has executed its own no-op (docs/design/consensus.md)."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -84,9 +84,9 @@ def test_the_users_page_lists_every_function_with_its_example():
 
 
 def test_the_specification_has_every_function_and_its_steps():
-    text = section("formats/README.md", "### Functions of expressions")
+    text = section("formats/README.md", "### Functions of expressions").replace(r"\|\|", "`||`")
     steps = {
-        name.replace("\\", ""): int(cost)
+        name: int(cost)
         for names, cost in re.findall(r"^\| (`.+?`) \| (\d+) \|", text, re.MULTILINE)
         for name in re.findall(r"`(.+?)`", names)
     }
