@@ -6,6 +6,9 @@ request n is due at n / rate, whatever happened before, and its latency counts f
 
 A run is timed as a whole, from its first request to its last answer. A fixed window would be off by
 up to a block of answers at each end.
+
+In an open loop the client's timers add up to a millisecond to a latency. At most twice as many
+requests are in flight as in the best closed loop; the others wait in the client.
 """
 
 import asyncio

@@ -1,4 +1,9 @@
-"""Measures one workload under one load: its rate, its latencies, and the CPU time that it takes."""
+"""Measures one workload under one load: its rate, its latencies, and the CPU time that it takes.
+
+A rate is all answers divided by the time from the first request until the last is answered and this
+ledger's followers have executed it. The followers of other systems are not waited for. CPU time is
+the user and kernel time of the leader, of the average follower and of the client, over that period.
+"""
 
 import asyncio
 import gc

@@ -5,6 +5,9 @@
 The file is attached for two members, so it is hashed, sent, and stored twice. Then it is fetched.
 The yardstick is a plain copy of the same file to another process: one gRPC stream with TLS, written
 to a file and synced. A client in a process of its own commits small updates all the while.
+
+Attaching does more than two such copies: the client hashes the file, its node checks, encrypts and
+stores it, and only then the second holder does. A run needs five times the file's size on disk.
 """
 
 import asyncio

@@ -5,6 +5,9 @@
 All nodes are equally far from one another. A client is next to one of them, or far from all.
 Figures are in round trips: the median time, minus that of the same call without delay in the same
 run (which removes the machine's own work), divided by one round trip.
+
+gRPC needs a third round trip to connect, for HTTP/2's settings, so `connect()` takes four. The rows
+for `twin get` time the SDK calls that the command makes, without Python's start-up.
 """
 
 import asyncio

@@ -4,6 +4,10 @@
 
 Each block is as full as the default limits permit, and executed on a real chain of the largest
 consortium, whose twins have full policies. Half as many transactions must take half the time.
+
+The figures are the CPU time of the executing thread; signatures are checked in other threads. If a
+row is much slower than the plain updates, its operation needs a higher weight. In the rows with
+models each twin has a largest model of its own, so that no cache holds them.
 """
 
 import gc

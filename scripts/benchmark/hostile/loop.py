@@ -4,6 +4,9 @@
 
 A node is filled with data that makes reads and writes expensive, and then gets each call once or a
 few times. An election begins when a leader has been silent for 300 ms.
+
+A callback is measured in CPU time, and a turn (one iteration of the loop) in wall time. A turn
+includes the time of other threads and processes, so it is meaningful only on a quiet machine.
 """
 
 import asyncio

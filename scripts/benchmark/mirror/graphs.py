@@ -1,4 +1,8 @@
-"""Times questions about relationships in a random graph. The tables are filled directly."""
+"""Times questions about relationships in a random graph. The tables are filled directly.
+
+At full size the graph has 100,000 twins and 300,000 relationships. A random graph is the hard case:
+six steps in both directions reach a fifth of it.
+"""
 
 import random
 from collections.abc import Iterator

@@ -1,4 +1,9 @@
-"""Times filters over many twins and charts of many samples. The tables are filled directly."""
+"""Times filters over many twins and charts of many samples. The tables are filled directly.
+
+At full size there are 1,000,000 twins and two series of 1,000,000 samples, one over a year and one
+within three hours. Each figure is the median of five, without HTTP; of a list, the first page is
+timed. A search has no goal: no index finds a part of a text, so it reads all ids and values.
+"""
 
 import math
 import random

@@ -2,6 +2,8 @@
 
 The mirror is the real program. It gets the blocks from its node, verifies them and stores them,
 while the three nodes have nothing else to do. The clock starts when it has made its tables.
+
+The goal is 1.5 times the live rate, so that a mirror which fell behind catches up.
 """
 
 import asyncio

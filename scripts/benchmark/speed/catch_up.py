@@ -3,6 +3,9 @@
 A follower is stopped while the others take a backlog of updates, and then started. For the replay
 it is started once more, with its full log but with the chain that it had before the backlog. The
 other nodes are idle meanwhile, so it has the machine to itself, as a real node has.
+
+The ratio to the live rate is optimistic. The live rate is that of three nodes and a client on one
+machine, and the clock starts when the follower answers, by when it may have fetched some blocks.
 """
 
 import shutil

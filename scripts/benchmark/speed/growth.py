@@ -2,6 +2,10 @@
 
 Such a ledger is built once, without consensus: blocks are executed straight into the first node's
 stores. That devnet stays in the cache folder, and each run gives every node a copy of them.
+
+The copies are hard links, so the nodes share the kernel's cache. Each twin was written only once.
+A run lasts seconds: caches are not full yet, and LevelDB's compactions may not have settled. The
+goal for memory leaves out the files that LevelDB has mapped, because the kernel can drop those.
 """
 
 import itertools

@@ -1,4 +1,8 @@
-"""The results of a run, their JSON form, and the ratios by which they are judged."""
+"""The results of a run, their JSON form, and the ratios by which they are judged.
+
+Goals compare with 256 requests in flight on the other system, and with etcd's client on grpc.aio.
+The workload `sdk` is compared with `stream`, although the nodes check far fewer signatures for it.
+"""
 
 import json
 import time

@@ -1,6 +1,20 @@
 """The workloads of this ledger, each a function from running nodes to what is sent to them.
 
-docs/benchmarks.md describes each.
+A write puts 256 random bytes into one of a thousand twins, in turn. One process sends all writes to
+the leader. A write counts when it is answered as committed, and a failed write fails the run.
+
+    stream  transactions of one update, each signed alone, through one `SubmitStream` of the SDK
+    groups  the same, with one signature for 64 transactions
+    sdk     `twins.update`, which signs while the clock runs; concurrent calls are signed in groups
+    submit  bare `Submit` calls through the generated stub, like etcd's Put
+    fifty   streamed transactions of 50 updates; rates and CPU time count updates
+    hot     as stream, but all to one twin
+    mixed   `twins.update` and another client's proven `twins.get` at a follower, in turn
+    proofs  `Prove` calls for a twin, which the client does not verify
+    watch   as stream, with 20 watchers spread over the nodes
+
+They run in this order on one ledger, whose rate falls as its history grows. So the later ones are
+at a disadvantage.
 """
 
 import asyncio
