@@ -46,7 +46,7 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
         for view, names in views.items():
             result = connection.exec_driver_sql(f"SELECT * FROM {view}")
             assert (list(result.keys()), bool(result.all())) == (names, True), view
-    answers = [rows(filled, query) for query in examples("Questions", "sql")]
+    answers = [rows(filled, query) for query in examples("Example queries", "sql")]
     assert all(answers)
     assert answers[6] == [("tank", "dtmi:utility:Tank;1", "utility")]
     assert ("reported/starts", "6") in answers[5]
@@ -56,7 +56,7 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
 @pytest.mark.full
 def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres):
     url = postgres.new_database()
-    role, series = examples("Tools", "sql")
+    role, series = examples("Connect a tool", "sql")
     for macro, seconds in (("From", START_US // 10**6 - 1), ("To", START_US // 10**6)):
         series = series.replace(f"$__unixEpoch{macro}()", str(seconds))
     with psycopg.connect(url) as administrator:
@@ -73,6 +73,6 @@ def test_the_program_for_pandas_runs_beside_the_writer(tmp_path, monkeypatch, ca
     monkeypatch.chdir(tmp_path)
     with opened("mirror/mirror.sqlite") as (_, writer):
         writer.append(story().blocks[:3])
-        (program,) = examples("Tools", "python")
+        (program,) = examples("Connect a tool", "python")
         exec(program, {})
     assert "pump    2.0" in capsys.readouterr().out
