@@ -1,6 +1,7 @@
 """The IDTA's aas-test-engines judges the server, and docs/aas.md lists its results."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from aas_test_engines import api, config, http
@@ -10,11 +11,12 @@ from tests.integration.mirror.aas.plant import Plant
 from tests.integration.pages import DOCS
 from twinledger.mirror.aas.routes import PROFILES
 
+CASES = Path(__file__).with_name("engine_cases.txt")
 WITHOUT_THE_SLOWEST = "*~GetSubmodelElementByPath:GetSubmodelElementByPath-ValueOnly"
 
 
 def rows(result: AasTestResult) -> Iterator[str]:
-    """Yields a row of the page's table for each operation of a suite."""
+    """Yields a row of `CASES` for each operation of a suite."""
     for operation in result.sub_results[1:-1]:
         _setup, negative, positive = operation.sub_results
         cases = positive.sub_results
@@ -39,4 +41,7 @@ def test_every_case_of_a_read_profile_passes_as_the_page_lists_it(
     result, counts = api.execute_tests(http.HttpClient(plant.url), settings)
     assert result.ok(), "\n".join(result.to_lines())
     assert (counts.valid_accepted, counts.invalid_rejected) == passed
-    assert set(rows(result)) - set((DOCS / "aas.md").read_text().splitlines()) == set()
+    assert set(rows(result)) - set(CASES.read_text().splitlines()) == set()
+    if cases == "*":
+        row = "| {0} of {0} | {1} of {1} |".format(*passed)
+        assert row in (DOCS / "aas.md").read_text()
