@@ -19,6 +19,9 @@ SEED_LINE = "simulated seed"
 
 ROOT = Path(__file__).resolve().parent.parent
 
+# Failed asserts show their values in helper modules too.
+pytest.register_assert_rewrite("tests.support", "tests.unit", "tests.integration")
+
 settings.register_profile("quick", deadline=None, max_examples=40)
 settings.register_profile("full", deadline=None, max_examples=100)
 settings.register_profile("soak", deadline=None, max_examples=500)

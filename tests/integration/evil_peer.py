@@ -19,9 +19,8 @@ from typing import Any, Final, Self
 import grpc.aio
 from google.protobuf.message import Message
 
-from tests.integration.lying_node import altered
-from tests.integration.test_connections import HTTP2_BEGINS
-from tests.integration.test_floods import FLOODER, NO_CALLS
+from tests.integration.floods import FLOODER, HTTP2_BEGINS, NO_CALLS
+from tests.support.nodes.lying_node import altered
 from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, NodeId, Term

@@ -9,10 +9,10 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
-from tests.integration.accounts import one_leader, same_head
-from tests.integration.calling import calling_as
-from tests.integration.devnets import new_devnet, talking_to
-from tests.transport_keys import channel
+from tests.support.certificates.transport_keys import channel
+from tests.support.nodes.accounts import one_leader, same_head
+from tests.support.nodes.calling import calling_as
+from tests.support.nodes.devnets import new_devnet, talking_to
 from twinledger.client import TransactionReceipt, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet

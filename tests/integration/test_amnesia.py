@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
+from tests.support.nodes.accounts import POLL_S, WITHIN_S, one_leader
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId

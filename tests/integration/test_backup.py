@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands import answer
-from tests.integration.single_node import SingleNode
+from tests.support.cli.commands import answer
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId

@@ -11,8 +11,8 @@ import pytest
 from google.protobuf import message_factory
 from google.rpc import error_details_pb2
 
-from tests.integration.single_node import SingleNode, code_of, detail_of
-from tests.unit.ledger.wire import admit, retire, set_, update
+from tests.support.ledger.wire import admit, retire, set_, update
+from tests.support.nodes.single_node import SingleNode, code_of, detail_of
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName

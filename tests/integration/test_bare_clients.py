@@ -14,16 +14,16 @@ from typing import Any
 
 import pytest
 
-from tests.integration.bare_client import bare_client
-from tests.integration.commands import answer
-from tests.integration.mirror.mirror_run import MirrorRun, submit
-from tests.integration.pages import DOCS, blocks_of
+from tests.support.bare_client import bare_client
+from tests.support.cli.commands import answer
+from tests.support.cli.pages import DOCS, blocks_of
+from tests.support.mirror.mirror_run import MirrorRun, submit
 from twinledger.client import operations
 from twinledger.devnet.layout import Layout
 from twinledger.v1 import ledger_service_pb2
 
 ROOT = Path(__file__).resolve().parents[2]
-CLIENT = Path(__file__).resolve().parent / "bare_client"
+CLIENT = Path(bare_client.__file__).resolve().parent
 VECTORS = ROOT / "docs" / "formats" / "vectors.json"
 ADMIN = "utility/admin"
 

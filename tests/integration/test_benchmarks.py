@@ -15,7 +15,7 @@ from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd
-from tests.lengths import endurance
+from tests.support.lengths import endurance
 from twinledger.devnet.control import running_devnets, take_down
 
 BRIEFLY = ("--seconds=0.5", "--warm-up=0.1")

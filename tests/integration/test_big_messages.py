@@ -6,10 +6,10 @@ from typing import Any, Final, cast
 
 import grpc
 
-from tests.integration.calling import calling_as
-from tests.integration.devnets import new_devnet
-from tests.memory import peak_memory
-from tests.transport_keys import channel
+from tests.support.certificates.transport_keys import channel
+from tests.support.nodes.calling import calling_as
+from tests.support.nodes.devnets import new_devnet
+from tests.support.nodes.memory import peak_memory
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc

@@ -3,14 +3,14 @@
 import asyncio
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import one_leader
-from tests.integration.devnets import talking_to
-from twinledger.client import LedgerError, connect
+from tests.support.nodes.accounts import one_leader
+from tests.support.nodes.devnets import talking_to
+from tests.support.nodes.leadership import WITHIN_S, make_leader
+from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -19,7 +19,6 @@ from twinledger.devnet.layout import Layout
 CENSOR = "utility-1"
 OTHERS = ("maintenance-1", "sensors-1", "regulator-1")
 PROGRAM = (str(Path(__file__).with_name("censoring_node.py")),)
-WITHIN_S = 120
 
 
 @pytest.fixture
@@ -67,14 +66,3 @@ def named_by(layout: Layout, name: str) -> bool:
 
 def log(layout: Layout, name: str) -> str:
     return (layout.node_folder(layout.node(name)) / "node.log").read_text()
-
-
-async def make_leader(layout: Layout, name: str) -> None:
-    """Makes the current leader hand over to this node."""
-    deadline = time.monotonic() + WITHIN_S
-    while (leader := await one_leader(layout)) != name:
-        assert time.monotonic() < deadline
-        entry = layout.node(leader)
-        async with talking_to(layout, entry.client_address, f"{entry.member}/admin") as ledger:
-            with suppress(LedgerError):  # it may have lost leadership; then retry
-                await ledger.node(leader).transfer_leadership(name)

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from click.shell_completion import ShellComplete
 
-from tests.integration.commands import invoke
-from tests.unit.cli.conftest import Run, code_of, json_of
+from tests.support.cli.commands import invoke
+from tests.support.cli.running import Run, code_of, json_of
 from twinledger.cli.root import root
 from twinledger.cli.shell import completion
 from twinledger.client import Profile

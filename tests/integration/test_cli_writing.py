@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.commands import invoke
-from tests.unit.cli.conftest import Run, code_of, json_of
+from tests.support.cli.commands import invoke
+from tests.support.cli.running import Run, code_of, json_of
 from twinledger import client
 from twinledger.client import Identity, Profile, connect_sync
 from twinledger.devnet.control import Devnet

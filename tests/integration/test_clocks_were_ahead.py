@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration import shifted_clock
-from tests.integration.accounts import POLL_S, WITHIN_S
-from tests.integration.devnets import talking_to
-from tests.unit.client import clock
-from tests.unit.ledger.refusals import only_refused
+from tests.support.client import clock
+from tests.support.ledger.refusals import only_refused
+from tests.support.nodes import shifted_clock
+from tests.support.nodes.accounts import POLL_S, WITHIN_S
+from tests.support.nodes.devnets import talking_to
 from twinledger.client import Code, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import ledger_time, read_tokens

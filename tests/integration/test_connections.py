@@ -2,7 +2,6 @@
 
 import asyncio
 import socket
-import ssl
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,8 +10,9 @@ from pathlib import Path
 from uuid import uuid4
 
 from tests.integration import few_files_node
-from tests.integration.accounts import WITHIN_S, one_leader, same_head
-from tests.integration.devnets import talking_to
+from tests.integration.floods import idle, silent
+from tests.support.nodes.accounts import WITHIN_S, one_leader, same_head
+from tests.support.nodes.devnets import talking_to
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -21,32 +21,6 @@ from twinledger.devnet.layout import Layout, NodeEntry
 PROGRAM = (str(Path(few_files_node.__file__)),)
 STRANGERS = few_files_node.FILES
 AT_ONCE = 16
-HTTP2_BEGINS = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
-"""The connection preface and an empty SETTINGS frame."""
-
-
-def silent(address: str, source: str = "") -> socket.socket:
-    """Opens a connection that sends nothing."""
-    host, _, port = address.partition(":")
-    return socket.create_connection((host, int(port)), WITHIN_S, (source, 0))
-
-
-def idle(address: str, source: str = "", pem_file: Path | None = None) -> socket.socket:
-    """Opens a TLS connection that sends only the preface, without which it would soon be closed.
-
-    `pem_file` holds a key and its certificate.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    context.set_alpn_protocols(["h2"])
-    if pem_file is not None:
-        context.load_cert_chain(pem_file)
-    with ExitStack() as closing:  # a full port may disconnect at any moment
-        plain = closing.enter_context(silent(address, source))
-        connection = closing.enter_context(context.wrap_socket(plain))
-        connection.sendall(HTTP2_BEGINS)
-        closing.pop_all()
-    return connection
 
 
 @contextmanager

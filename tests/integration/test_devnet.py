@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from tests.integration.commands import answer, run
-from tests.lengths import only_full
-from tests.unit.ledger.refusals import refused
+from tests.support.cli.commands import answer, run
+from tests.support.ledger.refusals import refused
+from tests.support.lengths import only_full
 from twinledger.client import Code, connect_sync
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from tests.integration.commands import answer, refusal
-from tests.integration.single_node import free_address
-from tests.user import until
+from tests.support.cli.commands import answer, refusal
+from tests.support.cli.user import until
+from tests.support.nodes.single_node import free_address
 from twinledger.cli.root import root
 from twinledger.devnet.process import Process, running_nodes
 

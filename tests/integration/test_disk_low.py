@@ -2,18 +2,17 @@
 
 import asyncio
 import os
-import shutil
-import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, one_leader, same_head
-from tests.integration.devnets import talking_to
-from tests.integration.single_node import SingleNode
+from tests.support.nodes.accounts import WITHIN_S, one_leader, same_head
+from tests.support.nodes.devnets import talking_to
+from tests.support.nodes.single_node import SingleNode
+from tests.support.storage.disks import fill, small_disk
 from twinledger.client import Code, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -25,7 +24,6 @@ from twinledger.v1.twin_service_pb2 import GetTwinRequest
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 GIB = 1 << 30
-TMPFS_MIB = 192
 MIN_FREE_MIB = 32
 EX_TEMPFAIL = 75
 
@@ -69,30 +67,6 @@ def test_a_leader_on_a_nearly_full_disk_hands_over_and_a_full_one_stops_and_come
             asyncio.run(fill_and_free(devnet, layout, disks))
         finally:
             devnet.down()
-
-
-@contextmanager
-def small_disk(folder: Path) -> Iterator[Path]:
-    """Moves a folder's content onto its own file system, mounted at the same path."""
-    kept = folder.with_name("kept")
-    folder.rename(kept)
-    folder.mkdir()
-    options = ["-o", f"size={TMPFS_MIB}m"]
-    subprocess.run(["mount", "-t", "tmpfs", *options, "tmpfs", str(folder)], check=True)
-    try:
-        shutil.copytree(kept, folder, dirs_exist_ok=True)
-        yield folder
-    finally:
-        subprocess.run(["umount", str(folder)], check=True)
-
-
-def fill(disk: Path, leave_mib: int) -> Path:
-    ballast = disk / "ballast"
-    free = shutil.disk_usage(disk).free
-    # Unbuffered, so that it fills whatever space is left if a node has used some meanwhile.
-    with ballast.open("ab", buffering=0) as file:
-        file.write(bytes(max(0, free - (leave_mib << 20))))
-    return ballast
 
 
 async def fill_and_free(devnet: Devnet, layout: Layout, disks: Mapping[str, Path]) -> None:

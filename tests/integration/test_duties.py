@@ -10,7 +10,9 @@ import grpc.aio
 import pytest
 from click.testing import Result
 
-from tests.integration.accounts import (
+from tests.support.cli.commands import run
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.accounts import (
     Accounts,
     check_counters,
     check_node,
@@ -18,9 +20,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.integration.commands import run
-from tests.integration.devnets import running_devnet
-from tests.unit.ledger.refusals import refused
+from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc

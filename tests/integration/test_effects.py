@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from tests.integration.single_node import SingleNode
-from tests.unit.execution.ruling import MODEL, adopted, definition
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.single_node import SingleNode
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,

@@ -9,7 +9,9 @@ from typing import Any, Final
 import grpc.aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from tests.integration.accounts import (
+from tests.integration.floods import FLOODER, flood, idle
+from tests.support.lengths import by_length
+from tests.support.nodes.accounts import (
     THINK_S,
     WITHIN_S,
     Accounts,
@@ -19,10 +21,7 @@ from tests.integration.accounts import (
     more_acknowledged,
     same_head,
 )
-from tests.integration.devnets import new_devnet
-from tests.integration.test_connections import idle
-from tests.integration.test_floods import FLOODER, flood
-from tests.lengths import by_length
+from tests.support.nodes.devnets import new_devnet
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel

@@ -13,10 +13,10 @@ from google.protobuf import message_factory
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 from google.protobuf.message import Message
 
-from tests.integration.single_node import SingleNode
-from tests.integration.test_fuzz import ANSWERED, PATIENCE_S, PEER_METHODS, Target, right
-from tests.integration.test_strangers import METHODS
-from tests.unit.ledger.wire import create, relate, set_, update
+from tests.integration.fuzz_target import ANSWERED, PATIENCE_S, PEER_METHODS, Target, right
+from tests.support.ledger.wire import create, relate, set_, update
+from tests.support.nodes.rpcs import METHODS
+from tests.support.nodes.single_node import SingleNode
 from twinledger.ledger.limits import Limits
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 

@@ -5,82 +5,30 @@ else meanwhile.
 """
 
 import logging
-import socket
 import ssl
-import time
-from base64 import b64encode
 from collections.abc import Iterator
 from pathlib import Path
 
 import grpc
 import pytest
 
-from tests.integration.single_node import SingleNode
-from tests.integration.test_connections import idle
-from tests.unit.ledger.wire import create, set_, update
+from tests.integration.floods import (
+    FLOODER,
+    call,
+    flood,
+    idle,
+)
+from tests.support.ledger.wire import create, set_, update
+from tests.support.nodes.single_node import SingleNode
 from twinledger.credentials.certificates import to_pem
-from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.v1 import ledger_service_pb2 as pb
-
-SETTINGS, HEADERS, DATA = 4, 1, 0
-END_STREAM, END_HEADERS = 1, 4
-FLOODER = "127.0.0.9"
-"""The flooder's address, which no other caller uses."""
-PATH = "/twinledger.v1.LedgerService/GetReadHeight"
 
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[SingleNode]:
     with SingleNode(tmp_path) as running:
         yield running
-
-
-def frame(kind: int, flags: int, stream: int, content: bytes) -> bytes:
-    head = len(content).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big")
-    return head + content
-
-
-def call(node: SingleNode, path: str = PATH, request: bytes = b"", stream: int = 1) -> bytes:
-    """Returns the hand-built frames of a call by the admin, with uncompressed headers."""
-    now_us = time.time_ns() // 1000
-    admin, chain_id = node.admin, node.genesis.chain_id
-    token = make_token(admin.key, admin.identity, chain_id, node.node_id, path, now_us)
-    headers = {
-        ":method": b"POST",
-        ":scheme": b"https",
-        ":path": path.encode(),
-        ":authority": b"node",
-        "te": b"trailers",
-        "content-type": b"application/grpc",
-        METADATA_KEY: b64encode(token),
-    }
-    written = b"".join(
-        b"\x00" + string(name.encode()) + string(value) for name, value in headers.items()
-    )
-    message = b"\0" + len(request).to_bytes(4, "big") + request
-    return frame(HEADERS, END_HEADERS, stream, written) + frame(DATA, END_STREAM, stream, message)
-
-
-def string(content: bytes) -> bytes:
-    """Returns an HPACK string (RFC 7541, 5.2) without Huffman coding."""
-    if len(content) < 127:
-        return bytes([len(content)]) + content
-    rest, length = len(content) - 127, bytearray([127])
-    while rest >= 128:
-        length.append(rest % 128 + 128)
-        rest //= 128
-    return bytes(length) + bytes([rest]) + content
-
-
-NO_CALLS = frame(0x77, 0, 0, b"") * 1_000
-"""Frames of an unknown type: gRPC stops reading SETTINGS from a peer that reads no answers."""
-
-
-def flood(connection: socket.socket) -> None:
-    """Sends 900 MB that belong to no call."""
-    for _ in range(100_000):
-        connection.sendall(NO_CALLS)
 
 
 @pytest.mark.parametrize("known", [False, True], ids=["a stranger", "a client"])

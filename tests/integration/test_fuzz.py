@@ -5,94 +5,34 @@ is acceptable, and so is an error with a catalogue code other than INTERNAL. Onl
 size limit never reach the node: gRPC rejects them itself.
 """
 
-import asyncio
 import random
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from typing import Any, Final
 
 import grpc
 import pytest
 from google.protobuf.descriptor import MethodDescriptor
-from grpc_status import rpc_status
 
+from tests.integration.fuzz_target import ANSWERED, PEER_METHODS, QUIET_S, Target, right
 from tests.integration.nonsense import Nonsense
-from tests.integration.single_node import SingleNode, code_of
-from tests.integration.test_strangers import METHODS
-from tests.lengths import endurance
-from tests.unit.ledger.wire import create, set_
+from tests.support.ledger.wire import create, set_
+from tests.support.lengths import endurance
+from tests.support.nodes.rpcs import METHODS
+from tests.support.nodes.single_node import SingleNode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
 from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.node.peers.transport import PROTOCOL_VERSION
-from twinledger.storage.chain.store import MAX_SNAPSHOTS
 from twinledger.v1 import ledger_service_pb2, operator_service_pb2, peer_service_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 
-PEER_METHODS: Final = list(peer_service_pb2.DESCRIPTOR.services_by_name["PeerService"].methods)
 ROUNDS: Final = 16
 ROUNDS_FULL: Final = endurance(full=64, soak=400)
-PATIENCE_S: Final = 0.4
-"""Some random requests ask for heights that never come, and wait as long as the caller does."""
-QUIET_S: Final = 60.0
-ANSWERED, OUT_OF_TIME = "answered", "out of time"
-
-
-@dataclass(frozen=True)
-class Target:
-    """A node, the channel for fuzzing it, and the state that must not change."""
-
-    node: SingleNode
-    channel: Any
-
-    def throw(
-        self, method: MethodDescriptor, messages: Iterable[bytes], patience_s: float = PATIENCE_S
-    ) -> str:
-        """Sends messages, whether or not the method takes that many, and returns the outcome."""
-        path = f"/{method.containing_service.full_name}/{method.name}"
-        call: Any = self.channel.stream_stream(path, None, None)
-        answers = call(iter(messages), timeout=patience_s)
-        try:
-            for count, _ in enumerate(answers):
-                if count == 2:
-                    answers.cancel()
-                    break
-        except grpc.RpcError as error:
-            return outcome_of(error)
-        return ANSWERED
-
-    def digest(self) -> tuple[object, ...]:
-        """Returns the newest header with its roots, which would reveal any change."""
-        chain = self.node.node.resources.stores.chain
-        return chain.applied_height, chain.header(chain.applied_height or 0)
-
-    def waits(self) -> dict[str, int]:
-        """Returns the numbers of open calls, pending transactions and waiting callers."""
-        return asyncio.run_coroutine_threadsafe(self._waits(), self.node.loop).result(QUIET_S)
-
-    async def _waits(self) -> dict[str, int]:
-        running = self.node.node
-        return {
-            "pool": len(running.components.pool),
-            "pool bytes": running.components.pool.total_bytes,
-            "submitters": len(running.components.notifier._waiters),
-            "certified": len(running.components.notifier._certifiable),
-            "reads": MAX_SNAPSHOTS - running.resources.stores.chain._slots._value,
-        }
-
-
-def outcome_of(error: grpc.RpcError) -> str:
-    assert isinstance(error, grpc.Call)
-    if error.code() in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED):
-        return OUT_OF_TIME
-    if rpc_status.from_call(error) is None:
-        return f"gRPC: {error.code().name}: {error.details()}"
-    return code_of(error)
 
 
 @pytest.fixture(scope="module")
@@ -137,13 +77,6 @@ def bombard(
                 outcomes[outcome] += 1
                 assert right(outcome), f"{method.full_name}, seed {seed}: {outcome}"
     return outcomes
-
-
-def right(outcome: str) -> bool:
-    """Returns whether it is an answer, a catalogue code other than INTERNAL, or gRPC's own."""
-    if outcome in Code.__members__:
-        return outcome != Code.INTERNAL
-    return outcome in (ANSWERED, OUT_OF_TIME)
 
 
 def test_a_call_without_a_message_is_answered(node: SingleNode) -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.integration.commands import answer, refusal
+from tests.support.cli.commands import answer, refusal
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,8 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from grpc_reflection.v1alpha.reflection_pb2_grpc import ServerReflectionStub
 
-from tests.integration.commands import invoke, refusal
-from tests.integration.single_node import SingleNode, code_of
+from tests.support.cli.commands import invoke, refusal
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile
 from twinledger.ledger.read_token import METADATA_KEY, MIRROR_METHOD, make_token
 from twinledger.v1.operator_service_pb2 import DrainRequest

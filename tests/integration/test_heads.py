@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 import plyvel
 import pytest
 
-from tests.integration.accounts import (
+from tests.support.nodes.accounts import (
     POLL_S,
     THINK_S,
     WITHIN_S,
@@ -17,7 +17,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.integration.devnets import new_devnet, talking_to, until_stopped
+from tests.support.nodes.devnets import new_devnet, talking_to, until_stopped
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.records.chain import NodeStatus

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, same_head
-from tests.integration.devnets import new_devnet
-from tests.unit.consortium.governed import join_of
+from tests.support.consortium.governed import join_of
+from tests.support.nodes.accounts import WITHIN_S, same_head
+from tests.support.nodes.devnets import new_devnet
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import Rejected

@@ -13,7 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import (
+from tests.integration.evil_peer import ATTACKS, Attack, EvilPeer
+from tests.support.cli.commands import command, vote_out
+from tests.support.lengths import endurance
+from tests.support.nodes.accounts import (
     POLL_S,
     THINK_S,
     WITHIN_S,
@@ -25,10 +28,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.integration.commands import command, vote_out
-from tests.integration.evil_peer import ATTACKS, Attack, EvilPeer
-from tests.lengths import endurance
-from tests.memory import peak_memory
+from tests.support.nodes.memory import peak_memory
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

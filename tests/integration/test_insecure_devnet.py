@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from tests.transport_keys import credential
-from tests.unit.ledger.refusals import refused
+from tests.support.certificates.transport_keys import credential
+from tests.support.ledger.refusals import refused
 from twinledger.cli.root import root
 from twinledger.client import Code, connect_sync, operations
 from twinledger.devnet.control import Devnet

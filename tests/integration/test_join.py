@@ -3,9 +3,9 @@
 import shutil
 from pathlib import Path
 
-from tests.integration.commands import answer as run
-from tests.integration.pages import COMMANDS, OPERATIONS, blocks_of, terminal_in
-from tests.user import until
+from tests.support.cli.commands import answer as run
+from tests.support.cli.pages import COMMANDS, OPERATIONS, blocks_of, terminal_in
+from tests.support.cli.user import until
 
 
 def voters(devnet: Path) -> dict[str, bool]:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import (
+from tests.support.lengths import endurance
+from tests.support.nodes.accounts import (
     THINK_S,
     Accounts,
     check_counters,
@@ -16,7 +17,6 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.lengths import endurance
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

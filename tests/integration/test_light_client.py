@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.integration.single_node import SingleNode
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, Wait, connect
 from twinledger.client import operations as op
 from twinledger.client.reading import proven_records, twin_lists

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.devnets import new_devnet
-from tests.lengths import endurance
+from tests.support.lengths import endurance
+from tests.support.nodes.devnets import new_devnet
 
 ROUNDS = endurance(full=2, soak=4)
 

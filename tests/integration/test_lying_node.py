@@ -15,14 +15,21 @@ from typing import Any, TypeVar, cast
 import pytest
 from google.protobuf.message import Message
 
-from tests.integration.lying_node import Lie, LyingNode, altered, honest, nothing, trusting
-from tests.integration.rpcs import CLIENT_FILES, methods_of
-from tests.integration.single_node import SingleNode
-from tests.lengths import endurance
-from tests.unit.client.fake_node import Refusal
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import batch, record
-from tests.unit.twins.models.build import model, prop
+from tests.support.client.fake_node import Refusal
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import batch, record
+from tests.support.lengths import endurance
+from tests.support.nodes.lying_node import (
+    METHODS,
+    Lie,
+    LyingNode,
+    altered,
+    honest,
+    nothing,
+    trusting,
+)
+from tests.support.nodes.single_node import SingleNode
+from tests.support.twins.build import model, prop
 from twinledger.client import (
     Code,
     Cursor,
@@ -43,7 +50,6 @@ from twinledger.twins.rules.records import ACCEPTANCES, RULES
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import ledger_service_pb2
 
-METHODS = methods_of(CLIENT_FILES)
 TRIES = 4
 Item = TypeVar("Item")
 Read = Callable[[Ledger], Awaitable[Any]]

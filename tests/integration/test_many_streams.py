@@ -5,7 +5,7 @@ from pathlib import Path
 
 import grpc.aio
 
-from tests.integration.single_node import SingleNode
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, connect
 from twinledger.credentials.profile import Profile
 from twinledger.v1 import ledger_service_pb2

@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import (
+from tests.support.cli.commands import answer
+from tests.support.lengths import endurance
+from tests.support.nodes.accounts import (
     POLL_S,
     THINK_S,
     Accounts,
@@ -19,9 +21,7 @@ from tests.integration.accounts import (
     load,
     same_head,
 )
-from tests.integration.commands import answer
-from tests.integration.membership import SLOW_TICKS, WITHIN_S, Membership
-from tests.lengths import endurance
+from tests.support.nodes.membership import SLOW_TICKS, WITHIN_S, Membership
 from twinledger.client import connect, proofs
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

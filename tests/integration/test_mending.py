@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.integration.commands import answer
+from tests.support.cli.commands import answer
 from twinledger.client import connect
 from twinledger.client.operations import propose
 from twinledger.consortium.governance.changes import ChangeRules

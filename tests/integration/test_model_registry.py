@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.integration.single_node import SingleNode
-from tests.unit.twins.models.build import model, prop
-from tests.user import User
+from tests.support.cli.user import User
+from tests.support.nodes.single_node import SingleNode
+from tests.support.twins.build import model, prop
 from twinledger.client import (
     AddedModels,
     Code,

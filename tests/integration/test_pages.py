@@ -8,9 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, same_head
-from tests.integration.devnets import talking_to
-from tests.integration.pages import (
+from tests.support.cli.pages import (
     COMMANDS,
     DOCS,
     FRONT_PAGE,
@@ -24,6 +22,8 @@ from tests.integration.pages import (
     blocks_of,
     terminal_in,
 )
+from tests.support.nodes.accounts import WITHIN_S, same_head
+from tests.support.nodes.devnets import talking_to
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet

@@ -18,7 +18,7 @@ import grpc
 import pytest
 
 from scripts.benchmark.links import Links
-from tests.integration.accounts import (
+from tests.support.nodes.accounts import (
     THINK_S,
     WITHIN_S,
     Accounts,
@@ -28,7 +28,7 @@ from tests.integration.accounts import (
     one_leader,
     same_head,
 )
-from tests.integration.devnets import talking_to
+from tests.support.nodes.devnets import talking_to
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of

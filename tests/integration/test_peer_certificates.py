@@ -10,10 +10,10 @@ import grpc
 import pytest
 from google.rpc import error_details_pb2
 
-from tests.integration.accounts import WITHIN_S
-from tests.integration.single_node import SingleNode, code_of, detail_of
-from tests.integration.test_peer_stream import HONEST, OTHER, hello, refusal
-from tests.transport_keys import channel, credential
+from tests.integration.peer_greeting import HONEST, OTHER, hello, refusal
+from tests.support.certificates.transport_keys import channel, credential
+from tests.support.nodes.accounts import WITHIN_S
+from tests.support.nodes.single_node import SingleNode, code_of, detail_of
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.channels import Credential

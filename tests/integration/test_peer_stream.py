@@ -6,7 +6,8 @@ from dataclasses import replace
 import grpc
 import pytest
 
-from tests.integration.single_node import SingleNode, code_of
+from tests.integration.peer_greeting import HONEST, OTHER, hello, refusal
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.consensus import (
     Index,
     NodeId,
@@ -23,27 +24,14 @@ from twinledger.v1.peer_service_pb2 import (
     ConsensusMessage,
     ExchangeRequest,
     ForwardTransactionsRequest,
-    PeerHello,
 )
 from twinledger.v1.peer_service_pb2_grpc import PeerServiceStub
-
-HONEST, OTHER = "other-0-1", "other-1-1"
 
 
 @pytest.fixture
 def node(tmp_path) -> Iterator[SingleNode]:
     with SingleNode(tmp_path, peers=2) as running:
         yield running
-
-
-def hello(
-    node: SingleNode, node_id: str = HONEST, *, chain_id: bytes = b"", protocol_version: int = 1
-) -> PeerHello:
-    return PeerHello(
-        node_id=node_id,
-        chain_id=chain_id or node.genesis.chain_id,
-        protocol_version=protocol_version,
-    )
 
 
 def vote_request(node: SingleNode, sender: str, recipient: str | None = None) -> ExchangeRequest:
@@ -57,13 +45,6 @@ def vote_request(node: SingleNode, sender: str, recipient: str | None = None) ->
     consents = replace(unsigned, signatures=signatures)
     message = VoteRequest(*ends, Term(50), Index(10), Term(10), consents)
     return ExchangeRequest(consensus=ConsensusBatch(messages=[encode(message)]))
-
-
-def refusal(node: SingleNode, *requests: ExchangeRequest) -> str:
-    """Returns the code with which a stream of these requests is closed."""
-    with pytest.raises(grpc.RpcError) as refused:
-        list(PeerServiceStub(node.peer_channel).Exchange(iter(requests), timeout=10))
-    return code_of(refused.value)
 
 
 def term(node: SingleNode) -> int:

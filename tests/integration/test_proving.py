@@ -7,9 +7,9 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from tests.integration.single_node import SingleNode
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_corruption import reference_verdict
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.single_node import SingleNode
+from tests.support.proofs.verdicts import reference_verdict
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, Accounts, check_node, load, same_head
-from tests.integration.devnets import new_devnet
-from tests.lengths import endurance
+from tests.support.lengths import endurance
+from tests.support.nodes.accounts import WITHIN_S, Accounts, check_node, load, same_head
+from tests.support.nodes.devnets import new_devnet
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -85,7 +85,7 @@ def test_another_python_computes_the_published_vectors(python: str) -> None:
 
 @cache
 def digest_of_hostile_blocks(python: str) -> str:
-    return output(python, "-m", "tests.unit.execution.fuzzing", "0", "3000")
+    return output(python, "-m", "tests.support.execution.fuzzing", "0", "3000")
 
 
 def test_another_python_comes_to_the_same_headers_for_hostile_transactions(python: str) -> None:

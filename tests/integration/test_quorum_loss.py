@@ -10,9 +10,9 @@ from typing import Final
 
 import pytest
 
-from tests.integration.commands import answer, refusal, run
-from tests.integration.single_node import free_address
-from tests.user import until
+from tests.support.cli.commands import answer, refusal, run
+from tests.support.cli.user import until
+from tests.support.nodes.joining import make_join
 from twinledger.client import Profile
 from twinledger.client.proofs import TrustedHead
 from twinledger.devnet.process import PROGRAM, NodeProcess
@@ -164,17 +164,6 @@ def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
         answer("devnet", "kill", node, "--dir", devnet)
         shutil.rmtree(devnet / "nodes" / node)
     return Loss(survivor, behind, held, early, late, reader_before, reader_after)
-
-
-def make_join(member: str, keys: Path, tmp_path: Path) -> Path:
-    """Returns the join file of a member's fresh node, signed by its existing admin."""
-    answer(
-        *("consortium", "join", "init", tmp_path / member),
-        *("--member", member, "--node", f"{member}-2"),
-        *("--key", keys / f"{member}.admin.key"),
-        *("--peer-address", free_address(), "--client-address", free_address()),
-    )
-    return tmp_path / member / "join.json"
 
 
 def drafted(loss: Loss, keys: Path, tmp_path: Path) -> Path:

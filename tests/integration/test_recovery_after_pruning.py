@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, Chain, admin_of
-from tests.integration.commands import answer
-from tests.integration.test_quorum_loss import make_join
-from tests.integration.test_state_sync import (
+from tests.support.cli.commands import answer
+from tests.support.nodes.joining import (
     eventually,
     folder_for,
+    make_join,
     member_with_keys,
     with_the_chain_of,
 )

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import Accounts, check_counters, check_node, load, same_head
-from tests.integration.devnets import running_devnet, until_executed
-from tests.integration.pages import OPERATIONS, Terminal, blocks_of, terminal_in
+from tests.support.cli.pages import OPERATIONS, Terminal, blocks_of, terminal_in
+from tests.support.nodes.accounts import Accounts, check_counters, check_node, load, same_head
+from tests.support.nodes.devnets import running_devnet, until_executed
 from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, profile_path

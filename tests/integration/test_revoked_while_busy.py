@@ -4,8 +4,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from tests.integration.single_node import SingleNode
-from tests.unit.ledger.wire import admit
+from tests.support.ledger.wire import admit
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, connect, operations
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.roles import Role

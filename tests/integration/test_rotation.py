@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, same_head
-from tests.integration.commands import answer
-from tests.integration.devnets import new_devnet, until_executed
-from tests.strange_certificates import of_version_1, of_version_5
-from tests.transport_keys import credential
-from tests.unit.ledger.refusals import refused
-from twinledger.cli.shell.connection import Connection, find_target
+from tests.support.certificates.strange_certificates import of_version_1, of_version_5
+from tests.support.certificates.transport_keys import credential
+from tests.support.cli.commands import answer
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.accounts import WITHIN_S, same_head
+from tests.support.nodes.devnets import new_devnet, until_executed
+from tests.support.nodes.membership import of_operator
 from twinledger.client import Code, Identity, Ledger, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import update_node
@@ -25,7 +25,6 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
 from twinledger.maintenance import key_rotation
 from twinledger.maintenance.key_rotation import rotate_signing
-from twinledger.node.configuration import Configuration, load
 
 
 @pytest.fixture(scope="module")
@@ -69,13 +68,6 @@ async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
         for was, now in zip(old_member.nodes, new_member.nodes, strict=True):
             assert was.witness_key != now.witness_key
             assert was.log_key != now.log_key
-
-
-def of_operator(layout: Layout, node: NodeEntry) -> tuple[Configuration, Connection]:
-    """Returns the inputs of `node rotate-key`: the node's settings and its admin's connection."""
-    config = layout.node_folder(node) / "node.toml"
-    target = find_target(layout.path, f"{node.member}/admin", None)
-    return load(config), Connection(target, timeout_seconds=120)
 
 
 async def rotate(layout: Layout, node: NodeEntry, *more: str) -> Any:

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.accounts import (
+from tests.support.cli.commands import answer, command, vote_out
+from tests.support.nodes.accounts import (
     POLL_S,
     THINK_S,
     WITHIN_S,
@@ -18,9 +19,8 @@ from tests.integration.accounts import (
     load,
     more_acknowledged,
 )
-from tests.integration.commands import answer, command, vote_out
-from tests.integration.devnets import running_devnet
-from tests.integration.test_censorship import make_leader
+from tests.support.nodes.devnets import running_devnet
+from tests.support.nodes.leadership import make_leader
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry

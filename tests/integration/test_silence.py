@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import POLL_S, WITHIN_S
-from tests.integration.commands import run
-from tests.integration.membership import SLOW_TICKS, Membership
-from tests.lengths import endurance
+from tests.support.cli.commands import run
+from tests.support.lengths import endurance
+from tests.support.nodes.accounts import POLL_S, WITHIN_S
+from tests.support.nodes.membership import SLOW_TICKS, Membership
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet

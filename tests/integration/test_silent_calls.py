@@ -7,9 +7,9 @@ from typing import Any, Final
 import grpc.aio
 import pytest
 
-from tests.integration.calling import calling_as
-from tests.integration.single_node import SingleNode
-from tests.unit.ledger.wire import admit, revoke
+from tests.support.ledger.wire import admit, revoke
+from tests.support.nodes.calling import calling_as
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity
 from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.channels import open_channel

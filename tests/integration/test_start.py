@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.pages import DOCS
-from tests.integration.single_node import SingleNode
-from tests.lengths import only_full
+from tests.support.cli.pages import DOCS
+from tests.support.lengths import only_full
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client.operations import create_twin
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey

@@ -17,12 +17,12 @@ from google.protobuf.descriptor import MethodDescriptor
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
-from tests.integration.rpcs import CLIENT_FILES, methods_of
-from tests.integration.single_node import SingleNode, code_of
-from tests.integration.test_peer_stream import hello
-from tests.transport_keys import channel, credential
-from tests.unit.ledger.wire import admit, revoke
-from tests.unit.node.declared import DECLARED
+from tests.integration.peer_greeting import hello
+from tests.support.certificates.transport_keys import channel, credential
+from tests.support.ledger.wire import admit, revoke
+from tests.support.node_parts.declared import DECLARED
+from tests.support.nodes.rpcs import FILES, METHODS, methods_of
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client.operations import admit_identity
 from twinledger.consortium.identities import endorse_admin
 from twinledger.ledger.key_proof import prove_key
@@ -39,8 +39,6 @@ from twinledger.v1.operation_pb2 import Operation, RotateKey
 from twinledger.v1.peer_service_pb2 import FetchSnapshotRequest
 from twinledger.v1.read_token_pb2 import ReadToken
 
-FILES = [*CLIENT_FILES, reflection_pb2.DESCRIPTOR]
-METHODS = methods_of(FILES)
 PEER_METHODS = methods_of([peer_service_pb2.DESCRIPTOR, holder_service_pb2.DESCRIPTOR])
 PATHS = {f"{m.containing_service.name}.{m.name}": m for m in METHODS}
 

@@ -3,11 +3,11 @@
 import csv
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
-from tests.integration.single_node import SingleNode
+from tests.support.nodes.single_node import SingleNode
+from tests.support.readings import READINGS
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
@@ -28,7 +28,6 @@ from twinledger.v1.operation_pb2 import (
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest, GetTwinRequest
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
-READINGS = Path(__file__).parents[3] / "shared" / "data" / "telemetry" / "machine_temperature.csv"
 MACHINE = "machine-1"
 BATCH = 500
 ROOM = 5_000

@@ -12,11 +12,11 @@ import pytest
 from click.testing import CliRunner, Result
 from google.protobuf.message import Message
 
-from tests.integration.lying_node import LyingNode, honest, nothing, trusting
-from tests.integration.rpcs import CLIENT_FILES, methods_of
-from tests.integration.single_node import SingleNode
-from tests.unit.client.fake_node import Refusal
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import Refusal
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.lying_node import LyingNode, honest, nothing, trusting
+from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
+from tests.support.nodes.single_node import SingleNode
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,

@@ -17,16 +17,17 @@ import pytest
 from click.testing import CliRunner, Result
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
-from tests.integration.pages import DOCS, ROOT
-from tests.integration.single_node import SingleNode
-from tests.integration.test_state_sync import (
+from tests.support.cli.pages import DOCS
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import batch, record
+from tests.support.nodes.joining import (
     eventually,
     folder_for,
     member_with_keys,
     with_the_chain_of,
 )
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import batch, record
+from tests.support.nodes.single_node import SingleNode
+from tests.support.readings import READINGS
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -47,7 +48,6 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import IdentityName
 
-READINGS = ROOT.parent / "shared" / "data" / "telemetry" / "machine_temperature.csv"
 REPEATED_HOUR = "2014-01-07T02:00Z"
 """The file steps back to this hour, which so has two batches."""
 

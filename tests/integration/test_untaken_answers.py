@@ -5,11 +5,10 @@ from pathlib import Path
 
 import grpc
 
-from tests.integration.accounts import POLL_S, WITHIN_S
-from tests.integration.single_node import SingleNode, code_of
-from tests.integration.test_connections import idle
-from tests.integration.test_floods import SETTINGS, call, frame
-from tests.unit.ledger.wire import create, set_, update
+from tests.integration.floods import SETTINGS, call, frame, idle
+from tests.support.ledger.wire import create, set_, update
+from tests.support.nodes.accounts import POLL_S, WITHIN_S
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

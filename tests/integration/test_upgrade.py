@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import Accounts, check_node, load, same_head
-from tests.integration.devnets import running_devnet, talking_to, until_stopped
-from tests.integration.membership import WITHIN_S, Membership
+from tests.support.nodes.accounts import Accounts, check_node, load, same_head
+from tests.support.nodes.devnets import running_devnet, talking_to, until_stopped
+from tests.support.nodes.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.devnet.control import Devnet

@@ -9,8 +9,8 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.integration.single_node import SingleNode, code_of
-from tests.unit.ledger.wire import admit, create, put_rule, relate, set_, update
+from tests.support.ledger.wire import admit, create, put_rule, relate, set_, update
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role

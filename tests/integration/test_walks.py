@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.lengths import endurance
-from tests.walks.real import BEGIN, real_world, temporary_world
-from tests.walks.walk import LENGTH, Kind, Step, draw, shortest, tally, walk
+from tests.support.lengths import endurance
+from tests.support.walks.real import BEGIN, real_world, temporary_world
+from tests.support.walks.walk import LENGTH, Kind, Step, draw, shortest, tally, walk
 
 TRIES = 6
 """The number of walks allowed for shrinking a failed one; each takes minutes."""
@@ -37,7 +37,7 @@ def test_a_day_of_ordinary_operations_disturbs_nobody(tmp_path: Path) -> None:
 def test_no_sequence_of_operations_keeps_anybody_from_being_served(
     tmp_path: Path, record_property, seed: int
 ) -> None:
-    """`python -m tests.walks.real SEED` shortens a failing walk for as long as it takes."""
+    """`python -m tests.support.walks.real SEED` shortens a failing walk for as long as it takes."""
     walked = walk(lambda: real_world(tmp_path), draw(seed), endurance(full=12, soak=LENGTH))
     record_property(SEED_LINE, f"walk {seed}: {tally(walked.steps)}")
     assert walked.failure is None, f"{BEGIN}{shortest(temporary_world, walked, TRIES)}"

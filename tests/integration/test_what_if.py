@@ -10,10 +10,10 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner, Result
 
-from tests.integration.single_node import SingleNode
-from tests.unit.execution.ruling import adopted, definition
-from tests.unit.ledger.refusals import refused
-from tests.unit.twins.models.build import command, model, prop, relationship, telemetry
+from tests.support.execution.ruling import adopted, definition
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.single_node import SingleNode
+from tests.support.twins.build import command, model, prop, relationship, telemetry
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,

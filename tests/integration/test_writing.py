@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.connectors.outbox.plant import START_US, Plant, rejected_since
-from tests.integration.single_node import SingleNode
+from tests.support.nodes.device_plant import START_US, Plant, rejected_since
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
     Code,
     LedgerError,

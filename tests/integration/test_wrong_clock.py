@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration import shifted_clock
-from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
-from tests.integration.devnets import talking_to
+from tests.support.nodes import shifted_clock
+from tests.support.nodes.accounts import POLL_S, WITHIN_S, one_leader
+from tests.support.nodes.devnets import talking_to
 from twinledger.client import LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet

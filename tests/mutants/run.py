@@ -20,7 +20,7 @@ from tests.mutants.catalogue import MUTANTS, Mutant
 
 ROOT = Path(__file__).resolve().parents[2]
 CORE = Path("consensus/twinledger/consensus")
-COPIED = ("consensus", "tests/unit/consensus", "tests/scenarios")
+COPIED = ("consensus", "tests/support/consensus", "tests/unit/consensus", "tests/scenarios")
 GARBAGE = "tests/unit/consensus/test_garbage.py"
 # Stories first, random garbage last: a killer that draws no lots kills every time.
 STAGES = (("tests/scenarios",), ("tests/unit/consensus", f"--ignore={GARBAGE}"), (GARBAGE,))

@@ -8,7 +8,7 @@ configuration entry before the leader has committed an entry of its own term.
 
 import pytest
 
-from tests.unit.consensus.cluster import Cluster
+from tests.support.consensus.cluster import Cluster
 from twinledger.consensus import Append, Index, LeaderNotReady, NodeId, Role
 
 S1, S2, S3, S4, S5 = map(NodeId, ("s1", "s2", "s3", "s4", "s5"))

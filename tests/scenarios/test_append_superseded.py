@@ -7,7 +7,7 @@ now: the write of B comes after it, and a power cut between B and the second A l
 
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain
+from tests.support.consensus.cluster import GENESIS, Cluster, chain
 from twinledger.consensus import Append, AppendAccepted, Entry, Index, NodeId, Term
 
 LEADERS = {1: NodeId("a"), 2: NodeId("b"), 3: NodeId("d")}

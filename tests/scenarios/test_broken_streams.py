@@ -6,7 +6,7 @@ hear from it. The driver only tells what it saw; PreVote and stickiness decide.
 
 from itertools import product
 
-from tests.unit.consensus.cluster import ELECTION_TICKS, PATIENCE, Cluster
+from tests.support.consensus.cluster import ELECTION_TICKS, PATIENCE, Cluster
 from twinledger.consensus import NodeId, Role
 
 A, B, C, D = map(NodeId, "abcd")

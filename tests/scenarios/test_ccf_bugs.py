@@ -6,7 +6,7 @@ before its removal is committed, is told in the stories of removed leaders and f
 
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain, vote
+from tests.support.consensus.cluster import GENESIS, Cluster, chain, vote
 from twinledger.consensus import (
     Append,
     AppendAccepted,

@@ -7,7 +7,7 @@ terms, and followers that hear from a leader do not answer them.
 from dataclasses import replace
 from functools import partial
 
-from tests.unit.consensus.cluster import (
+from tests.support.consensus.cluster import (
     ELECTION_TICKS,
     PATIENCE,
     Cluster,

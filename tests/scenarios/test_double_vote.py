@@ -6,7 +6,7 @@ the same term: two leaders.
 
 import pytest
 
-from tests.unit.consensus.cluster import Cluster, quorum_proof, vote, vote_request
+from tests.support.consensus.cluster import Cluster, quorum_proof, vote, vote_request
 from twinledger.consensus import HardState, NodeId, Term, VoteRequest, VoteResponse
 
 

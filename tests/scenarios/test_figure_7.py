@@ -4,7 +4,7 @@ Followers miss entries, hold surplus ones, or both, over several terms. The lead
 them all equal to itself, with one probe for a whole term, not for every entry.
 """
 
-from tests.unit.consensus.cluster import Cluster
+from tests.support.consensus.cluster import Cluster
 from twinledger.consensus import AppendRejected
 
 LOGS = {

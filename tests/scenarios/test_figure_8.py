@@ -7,7 +7,7 @@ once an entry of term 4 itself is on a majority is all before it safe.
 
 import pytest
 
-from tests.unit.consensus.cluster import Cluster
+from tests.support.consensus.cluster import Cluster
 from twinledger.consensus import Append, AppendAccepted, Message, Role
 
 

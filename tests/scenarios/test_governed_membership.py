@@ -10,7 +10,7 @@ is synced together with a commit index of at least p, and whoever leads resends 
 
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain
+from tests.support.consensus.cluster import GENESIS, Cluster, chain
 from twinledger.consensus import (
     Append,
     BadConfiguration,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.consensus.cluster import PATIENCE, Cluster
+from tests.support.consensus.cluster import PATIENCE, Cluster
 from twinledger.consensus import (
     Append,
     AppendAccepted,

@@ -1,6 +1,6 @@
 """A cluster of one elects itself and commits alone, but only what its disk has (etcd #14370)."""
 
-from tests.unit.consensus.cluster import PATIENCE, Cluster
+from tests.support.consensus.cluster import PATIENCE, Cluster
 from twinledger.consensus import Role
 
 

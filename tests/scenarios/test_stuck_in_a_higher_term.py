@@ -5,7 +5,7 @@ it follow that leader, whose term is past for it. It shows the leader that a quo
 higher term: the leader steps down, a new term is shared by all, and the node is free.
 """
 
-from tests.unit.consensus.cluster import Cluster, quorum_proof
+from tests.support.consensus.cluster import Cluster, quorum_proof
 from twinledger.consensus import HardState, NodeId, StaleTerm, Term
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.consensus.cluster import ELECTION_TICKS, Cluster
+from tests.support.consensus.cluster import ELECTION_TICKS, Cluster
 from twinledger.consensus import (
     Append,
     AppendAccepted,

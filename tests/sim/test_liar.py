@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.lengths import endurance
+from tests.support.lengths import endurance
 from twinledger.consensus.transitions import proof_checks
 from twinledger.simulation import InvariantBroken, Lies, run
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.lengths import only_full
+from tests.support.lengths import only_full
 from twinledger.consensus import configuration
 from twinledger.simulation import draw_knobs
 from twinledger.simulation.checks import membership_checks

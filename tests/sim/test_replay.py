@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lengths import only_full
+from tests.support.lengths import only_full
 from twinledger.simulation import InvariantBroken, run
 from twinledger.simulation.disk import Disk
 from twinledger.simulation.process import Process

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.lengths import endurance
+from tests.support.lengths import endurance
 from twinledger.simulation import Result, run
 
 GROUP = 10

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.support.ledger.refusals import refused
+from tests.support.walks.simulated import SimulatedWorld, Site, simulated
 from twinledger.client import Code, Identity, connect
 from twinledger.client import operations as op
 from twinledger.client.reading.light_client import OLD_SECONDS, signed_at_s

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from tests.walks.simulated import simulated
+from tests.support.walks.simulated import simulated
 from twinledger.client import operations as op
 from twinledger.ledger.block import BlockBody
 

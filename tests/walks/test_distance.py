@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from tests.lengths import only_full
-from tests.walks.simulated import TWIN, SimulatedWorld, simulated
+from tests.support.lengths import only_full
+from tests.support.walks.simulated import TWIN, SimulatedWorld, simulated
 from twinledger.client import Ledger
 
 

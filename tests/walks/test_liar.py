@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
-from tests.walks.virtual_network import Call
-from tests.walks.virtual_time import ON
+from tests.support.walks.simulated import TWIN, SimulatedWorld, Site, simulated
+from tests.support.walks.virtual_network import Call
+from tests.support.walks.virtual_time import ON
 from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import NotAccepted

@@ -11,9 +11,9 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner
 
-from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
-from tests.walks.virtual_time import ON, Machine
-from tests.walks.walk import Kind, Step
+from tests.support.walks.simulated import TWIN, SimulatedWorld, Site, simulated
+from tests.support.walks.virtual_time import ON, Machine
+from tests.support.walks.walk import Kind, Step
 from twinledger.cli.root import root
 from twinledger.client import OutcomeUnknown, identities
 from twinledger.client import operations as op

@@ -6,9 +6,9 @@ from functools import partial
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.lengths import endurance
-from tests.walks.simulated import FOUNDERS, SimulatedWorld, simulated
-from tests.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
+from tests.support.lengths import endurance
+from tests.support.walks.simulated import FOUNDERS, SimulatedWorld, simulated
+from tests.support.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
 
 TOGETHER = 2
 """The number of walks in one test."""

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import dropwhile
 
-from tests.walks.walk import Kind, Step, draw, shortest, walk
+from tests.support.walks.walk import Kind, Step, draw, shortest, walk
 
 
 @dataclass

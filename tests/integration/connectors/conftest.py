@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.mosquitto import Broker
+from tests.support.servers.mosquitto import Broker
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 

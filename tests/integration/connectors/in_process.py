@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
 from tests.integration.connectors.plant import SIGNER
-from tests.mosquitto import DEADLINE_S, Broker, Device
+from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device
 from twinledger.client import Code
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors import Outbox, Problem, read_status

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-from tests.mosquitto import DEADLINE_S, Broker
+from tests.support.servers.mosquitto import DEADLINE_S, Broker
 from twinledger.connectors import Status, read_status
 from twinledger.connectors.mqtt.settings import BrokerSection
 from twinledger.devnet.layout import Layout, profile_path

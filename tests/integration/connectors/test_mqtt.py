@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from tests.integration.connectors.plant import SIGNER, Connector, settings_file
-from tests.integration.devnets import running_devnet
-from tests.integration.single_node import free_address
-from tests.lengths import endurance
-from tests.mosquitto import Device, Mosquitto, find_program
-from tests.user import User
+from tests.support.cli.user import User
+from tests.support.lengths import endurance
+from tests.support.nodes.devnets import running_devnet
+from tests.support.nodes.single_node import free_address
+from tests.support.servers.mosquitto import Device, Mosquitto, find_program
 from twinledger.client import SyncLedger, connect_sync
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout

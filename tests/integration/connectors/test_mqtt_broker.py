@@ -23,7 +23,7 @@ from tests.integration.connectors.in_process import (
     until,
 )
 from tests.integration.connectors.plant import settings_file
-from tests.mosquitto import DEADLINE_S, Mosquitto
+from tests.support.servers.mosquitto import DEADLINE_S, Mosquitto
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors.mqtt import intake

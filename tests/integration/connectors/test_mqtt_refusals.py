@@ -9,8 +9,8 @@ import pytest
 
 from tests.integration.connectors.in_process import Run, connector, until
 from tests.integration.connectors.plant import SIGNER, settings_file
-from tests.integration.devnets import running_devnet
-from tests.mosquitto import DEADLINE_S, Broker, Device, Mosquitto, find_program
+from tests.support.nodes.devnets import running_devnet
+from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device, Mosquitto, find_program
 from twinledger.client import Code, connect, connect_sync
 from twinledger.connectors.mqtt import publishing
 from twinledger.connectors.mqtt.settings import Settings, load

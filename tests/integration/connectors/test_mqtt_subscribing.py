@@ -18,7 +18,7 @@ from tests.integration.connectors.in_process import (
     until,
 )
 from tests.integration.connectors.plant import SIGNER, settings_file
-from tests.mosquitto import Broker, Device, Mosquitto
+from tests.support.servers.mosquitto import Broker, Device, Mosquitto
 from twinledger.client import Code
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors.mqtt import session as session_module

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from scripts.benchmark.links import Links
-from tests.integration.accounts import WITHIN_S
+from tests.support.nodes.accounts import WITHIN_S
 from twinledger.client import Code, LedgerError, connect_sync
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -162,3 +162,8 @@ def code_of(call: Callable[[], object]) -> Code | None:
     except LedgerError as error:
         return error.code
     return None
+
+
+def attach(holders: Holders, twin_id: str, *others: str, copies: int = 0) -> None:
+    with holders.client(AUTHOR) as author:
+        author.content.attach(twin_id, FILE, name="scan", readers=readers(*others), copies=copies)

@@ -22,12 +22,12 @@ import pytest
 
 from scripts.benchmark.links import Link, Links
 from scripts.benchmark.systems.ledger import stubs_at
-from tests.integration.accounts import WITHIN_S
-from tests.integration.commands import refusal, run
 from tests.integration.content.holders import AUTHOR, MEMBERS, THIRD, Holders, until
-from tests.integration.content.test_secrecy import on_disk
-from tests.integration.devnets import new_devnet
-from tests.integration.releases.programs import SOURCES, unpack
+from tests.support.cli.commands import refusal, run
+from tests.support.nodes.accounts import WITHIN_S
+from tests.support.nodes.devnets import new_devnet
+from tests.support.releases.programs import SOURCES, unpack
+from tests.support.storage.disks import on_disk
 from twinledger.client import (
     Code,
     Effect,

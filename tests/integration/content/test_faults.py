@@ -22,14 +22,15 @@ from tests.integration.content.holders import (
     READER,
     THIRD,
     Holders,
+    attach,
     code_of,
     readers,
     running_holders,
     states,
     until,
 )
-from tests.integration.test_disk_low import fill, small_disk
-from tests.unit.storage.content.items import files_in, flip
+from tests.support.storage.disks import fill, small_disk
+from tests.support.storage.items import files_in, flip
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
@@ -56,11 +57,6 @@ def holders(running: Holders) -> Iterator[Holders]:
     running.up()
     yield running
     assert list(running.store(OUTSIDER).all_items(tidy=False)) == []
-
-
-def attach(holders: Holders, twin_id: str, *others: str, copies: int = 0) -> None:
-    with holders.client(AUTHOR) as author:
-        author.content.attach(twin_id, FILE, name="scan", readers=readers(*others), copies=copies)
 
 
 @pytest.mark.parametrize("killed", [READER, AUTHOR])

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands import answer, vote_out
 from tests.integration.content.holders import (
     AUTHOR,
     FILE,
@@ -18,17 +17,17 @@ from tests.integration.content.holders import (
     THIRD,
     TRAILING,
     Holders,
+    attach,
     code_of,
     readers,
     running_holders,
     states,
     until,
 )
-from tests.integration.content.test_faults import attach
-from tests.integration.content.test_secrecy import on_disk
-from tests.integration.membership import Membership
-from tests.integration.test_quorum_loss import make_join
-from tests.integration.test_rotation import of_operator
+from tests.support.cli.commands import answer, vote_out
+from tests.support.nodes.joining import make_join
+from tests.support.nodes.membership import Membership, of_operator
+from tests.support.storage.disks import on_disk
 from twinledger.client import Code, Profile, connect, connect_sync
 from twinledger.client import operations as op
 from twinledger.credentials.key_files import passphrase_of_environment

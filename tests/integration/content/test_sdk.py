@@ -10,13 +10,13 @@ from unittest.mock import patch
 import pytest
 from google.protobuf.message import Message
 
-from tests.integration.lying_node import LyingNode, honest, nothing, trusting
-from tests.integration.rpcs import CLIENT_FILES, methods_of
-from tests.integration.single_node import SingleNode
-from tests.unit.client.fake_node import Refusal
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
-from tests.unit.twins.models.build import model, prop
+from tests.support.client.fake_node import Refusal
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.lying_node import LyingNode, honest, nothing, trusting
+from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
+from tests.support.nodes.single_node import SingleNode
+from tests.support.twins.build import model, prop
 from twinledger.client import (
     Code,
     HolderState,

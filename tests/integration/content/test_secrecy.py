@@ -9,7 +9,6 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -31,6 +30,7 @@ from tests.integration.content.holders import (
     states,
     until,
 )
+from tests.support.storage.disks import on_disk
 from twinledger.client import Code
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
@@ -66,16 +66,6 @@ def on_the_wire(holders: Holders, member: str) -> bytes:
     """Returns all that a member's node has sent to other nodes or received from them."""
     links = holders.links._links.items()
     return b"".join(bytes(CARRIED[link]) for ends, link in links if f"{member}-1" in ends)
-
-
-def on_disk(folder: Path) -> bytes:
-    contents = []
-    for path in folder.rglob("*"):
-        try:
-            contents.append(path.read_bytes())
-        except (IsADirectoryError, FileNotFoundError):
-            continue
-    return b"".join(contents)
 
 
 def fetched_by(holders: Holders, member: str, reference: Reference) -> Code | None:

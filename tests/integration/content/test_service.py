@@ -10,9 +10,9 @@ from typing import Any, Self
 import grpc
 import pytest
 
-from tests.integration.calling import calling_as
-from tests.integration.single_node import SingleNode, code_of
-from tests.transport_keys import channel
+from tests.support.certificates.transport_keys import channel
+from tests.support.nodes.calling import calling_as
+from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import encode

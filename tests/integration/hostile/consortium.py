@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from tests.integration.single_node import free_address
+from tests.support.nodes.single_node import free_address
 from twinledger.client import Identity, Ledger, Profile, connect
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build

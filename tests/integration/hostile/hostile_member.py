@@ -13,7 +13,7 @@ from typing import Self
 import grpc
 
 from tests.integration.hostile.consortium import HOSTILE, Consortium, node_id_of
-from tests.transport_keys import channel
+from tests.support.certificates.transport_keys import channel
 from twinledger.consensus import (
     Append,
     Entry,

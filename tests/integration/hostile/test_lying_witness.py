@@ -12,7 +12,7 @@ import pytest
 
 from tests.integration.hostile.consortium import HONEST, HOSTILE, Consortium, node_id_of
 from tests.integration.hostile.hostile_member import HostileMember
-from tests.user import User
+from tests.support.cli.user import User
 from twinledger.client import Identity, Ledger, ListedEvidence, Rejected, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import submit_evidence, update_node

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, one_leader
-from tests.integration.devnets import running_devnet
+from tests.support.nodes.accounts import WITHIN_S, one_leader
+from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, vote

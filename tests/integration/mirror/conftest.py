@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.devnets import running_devnet
-from tests.integration.mirror.mirror_run import MirrorRun
-from tests.postgres import database_url, postgres  # noqa: F401 - fixtures
+from tests.support.mirror.mirror_run import MirrorRun
+from tests.support.nodes.devnets import running_devnet
+from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 
 
 @pytest.fixture(scope="session")

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, Chain
-from tests.integration.test_state_sync import (
+from tests.support.nodes.joining import (
     eventually,
     folder_for,
     member_with_keys,

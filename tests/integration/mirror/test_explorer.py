@@ -16,9 +16,10 @@ import networkx as nx
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.integration.devnets import running_devnet
 from tests.integration.mirror import depot
-from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
+from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
+from tests.support.cli.user import User, until
+from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     PHONE,
     chromium,
     scrolls_sideways,
@@ -26,9 +27,8 @@ from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
     tab,
     visit,
 )
-from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
-from tests.integration.mirror.mirror_run import MirrorRun, submit
-from tests.user import User, until
+from tests.support.mirror.mirror_run import MirrorRun, submit
+from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX

@@ -16,8 +16,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.integration.stories.screenshot import photograph
-from tests.user import WITHIN_S, User
+from tests.support.cli.user import WITHIN_S, User
+from tests.support.mirror.screenshot import photograph
 from twinledger.devnet.control import take_down
 from twinledger.devnet.mirror import MirrorProcess
 

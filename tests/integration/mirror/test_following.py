@@ -15,12 +15,12 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.integration.commands import answer
-from tests.integration.mirror.followed import Followed, create, node_in, write
-from tests.integration.single_node import SingleNode, free_address
-from tests.postgres import Postgres
-from tests.unit.ledger.refusals import refused
-from tests.user import WITHIN_S, until
+from tests.support.cli.commands import answer
+from tests.support.cli.user import WITHIN_S, until
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.followed import Followed, create, node_in, write
+from tests.support.nodes.single_node import SingleNode, free_address
+from tests.support.servers.postgres import Postgres
 from twinledger.client import Code, Identity, LedgerError, Profile, Role, proofs
 from twinledger.client import operations as op
 from twinledger.ledger.heads.checkpoint import head_of

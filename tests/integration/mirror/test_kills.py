@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import THINK_S, Accounts, load, more_acknowledged
-from tests.integration.commands import answer
-from tests.integration.devnets import running_devnet
-from tests.integration.mirror.mirror_run import MirrorRun
-from tests.lengths import endurance
-from tests.postgres import DATABASES, Postgres, empty_database
+from tests.support.cli.commands import answer
+from tests.support.lengths import endurance
+from tests.support.mirror.mirror_run import MirrorRun
+from tests.support.nodes.accounts import THINK_S, Accounts, load, more_acknowledged
+from tests.support.nodes.devnets import running_devnet
+from tests.support.servers.postgres import DATABASES, Postgres, empty_database
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from tests.integration.commands import answer, refusal, run
-from tests.integration.lying_node import LyingNode, honest, nothing
-from tests.integration.mirror.followed import Followed, create, node_in
-from tests.integration.rpcs import CLIENT_FILES, methods_of
-from tests.unit.client.fake_node import Refusal
-from tests.user import until
+from tests.support.cli.commands import answer, refusal, run
+from tests.support.cli.user import until
+from tests.support.client.fake_node import Refusal
+from tests.support.mirror.followed import Followed, create, node_in
+from tests.support.nodes.lying_node import LyingNode, honest, nothing
+from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
 from twinledger.client import Code, Profile
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.trees.merkle import EMPTY_ROOT

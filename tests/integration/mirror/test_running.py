@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands import answer, refusal
-from tests.integration.devnets import running_devnet
-from tests.integration.mirror.followed import Followed
-from tests.integration.mirror.mirror_run import MirrorRun, submit
-from tests.user import WITHIN_S, User, until
+from tests.support.cli.commands import answer, refusal
+from tests.support.cli.user import WITHIN_S, User, until
+from tests.support.mirror.followed import Followed
+from tests.support.mirror.mirror_run import MirrorRun, submit
+from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Profile
 from twinledger.client import operations as op
 

@@ -12,9 +12,9 @@ from hashlib import sha256
 import pytest
 from click.testing import CliRunner
 
-from tests.integration.mirror.mirror_run import MirrorRun, submit
-from tests.unit.mirror.tiles.tlog_client import TlogClient, leaf_hash
-from tests.user import WITHIN_S, until
+from tests.support.cli.user import WITHIN_S, until
+from tests.support.mirror.mirror_run import MirrorRun, submit
+from tests.support.reference.tlog_client import TlogClient, leaf_hash
 from twinledger.cli.root import root
 from twinledger.client import Identity, Role
 from twinledger.client import operations as op

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.user import User
+from tests.support.cli.user import User
 
 DEVNET = "it's a net"
 

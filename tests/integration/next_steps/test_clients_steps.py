@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.user import User, commands_in, until
+from tests.support.cli.user import User, commands_in, until
 from twinledger.client import Ledger, Operation, OutcomeUnknown, Proof
 from twinledger.client.content.contents import Contents
 from twinledger.ledger.catalogue.steps import Step

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.single_node import SingleNode, free_address
-from tests.user import User, commands_in, step_of, until
+from tests.support.cli.user import User, commands_in, step_of, until
+from tests.support.nodes.single_node import SingleNode, free_address
 from twinledger.ledger.catalogue.steps import Step
 
 Start = Callable[..., Path]

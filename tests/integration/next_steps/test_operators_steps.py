@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.single_node import free_address
-from tests.user import User, printed, until
+from tests.support.cli.user import User, printed, until
+from tests.support.nodes.single_node import free_address
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import NodeStatus, OperatedNode
 from twinledger.ledger.catalogue.steps import Step

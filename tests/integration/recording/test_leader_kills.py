@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import POLL_S, WITHIN_S, one_leader
-from tests.integration.devnets import new_devnet
+from tests.support.nodes.accounts import POLL_S, WITHIN_S, one_leader
+from tests.support.nodes.devnets import new_devnet
 from twinledger.client import Identity, Ledger, Role, Samples, connect
 from twinledger.devnet.control import Devnet
 from twinledger.ledger.limits import HOUR_US

@@ -11,11 +11,10 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from tests.integration.lying_node import LyingNode, honest, nothing, trusting
-from tests.integration.single_node import SingleNode
-from tests.integration.test_lying_node import METHODS
-from tests.integration.test_totals import READINGS
-from tests.unit.client.fake_node import Refusal
+from tests.support.client.fake_node import Refusal
+from tests.support.nodes.lying_node import METHODS, LyingNode, honest, nothing, trusting
+from tests.support.nodes.single_node import SingleNode
+from tests.support.readings import READINGS
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.releases.programs import RELEASES, unpack
-from tests.postgres import postgres  # noqa: F401
+from tests.support.releases.programs import RELEASES, unpack
+from tests.support.servers.postgres import postgres  # noqa: F401
 
 
 @pytest.fixture(scope="session", params=RELEASES)

@@ -6,7 +6,7 @@ The twins' part happens twice. The first time is hours ago, in blocks that the n
 import json
 from pathlib import Path
 
-from tests.integration.releases.programs import Program
+from tests.support.releases.programs import Program
 
 AGES = ("old", "new")
 SECRET = "a price that only two may know"

@@ -3,9 +3,9 @@
 import asyncio
 from pathlib import Path
 
-from tests.integration.accounts import WITHIN_S, same_head
-from tests.integration.releases.programs import ROOT, Program, program
-from tests.user import until
+from tests.support.cli.user import until
+from tests.support.nodes.accounts import WITHIN_S, same_head
+from tests.support.releases.programs import ROOT, Program, program
 from twinledger.devnet.control import Devnet, take_down
 
 CALLERS = ("count", "record", "keep_private")

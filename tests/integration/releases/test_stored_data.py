@@ -18,12 +18,12 @@ import psycopg
 import pytest
 import requests
 
-from tests.integration.accounts import same_head
 from tests.integration.releases import story
-from tests.integration.releases.programs import ROOT, Program, program
-from tests.postgres import DATABASES, Postgres, find_programs
-from tests.unit.mirror.database.story import execute
-from tests.user import WITHIN_S, until
+from tests.support.cli.user import WITHIN_S, until
+from tests.support.mirror.story import execute
+from tests.support.nodes.accounts import same_head
+from tests.support.releases.programs import ROOT, Program, program
+from tests.support.servers.postgres import DATABASES, Postgres, find_programs
 from twinledger.connectors.store import Store
 from twinledger.devnet.control import take_down
 from twinledger.devnet.layout import Layout

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.single_node import SingleNode
-from tests.unit.execution.ruling import MODEL, adopted, definition
+from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, connect_sync
 from twinledger.client import operations as op
 from twinledger.ledger.limits import Limits

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.commands import answer
 from tests.integration.rules.machine import MACHINE, write_files
-from tests.integration.test_telemetry import READINGS
-from tests.user import User
+from tests.support.cli.commands import answer
+from tests.support.cli.user import User
+from tests.support.readings import READINGS
 from twinledger.client import connect_sync
 from twinledger.devnet.layout import Layout
 

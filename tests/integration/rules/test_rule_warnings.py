@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests.user import User
+from tests.support.cli.user import User
 from twinledger.client import Identity, Permission, RuleLacksRight, SyncLedger, connect_sync
 from twinledger.client import operations as ops
 from twinledger.client.connection.warning import LedgerWarning

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.mirror.followed import node_in
 from tests.integration.rules.machine import MACHINE, write_files
-from tests.unit.ledger.refusals import refused
-from tests.user import User
+from tests.support.cli.user import User
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.followed import node_in
 from twinledger.client import (
     Code,
     Identity,

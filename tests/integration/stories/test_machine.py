@@ -3,7 +3,7 @@
 import pytest
 
 from tests.integration.stories.playing import figures_of
-from tests.mosquitto import find_program
+from tests.support.servers.mosquitto import find_program
 
 
 def test_the_model_announces_an_incident_that_the_rule_misses(tmp_path):

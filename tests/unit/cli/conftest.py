@@ -1,18 +1,14 @@
 """A fake node, a profile that names it, and a way to run the command line against it."""
 
-import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import Result
 
-from tests.integration.commands import invoke
-from tests.unit.client.fake_node import FakeNode
+from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.client.fake_node import FakeNode
 from twinledger.client import Identity
-
-Run = Callable[..., Result]
 
 
 @pytest.fixture
@@ -35,15 +31,7 @@ def profile(node: FakeNode, tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def run(monkeypatch: pytest.MonkeyPatch) -> Run:
-    """Runs `twinledger ARGUMENTS` with nothing in the environment."""
-    monkeypatch.delenv("TWINLEDGER_DEVNET", raising=False)
-    monkeypatch.delenv("TWINLEDGER_PROFILE", raising=False)
-    return invoke
-
-
-@pytest.fixture
-def talk(run: Run, profile: Path) -> Run:
+def talk(run: Run, profile: Path) -> Run:  # noqa: F811
     """Runs a command that talks to the fake node, which proves nothing."""
 
     def run_with_profile(*arguments: object, text: str | None = None) -> Result:
@@ -51,17 +39,3 @@ def talk(run: Run, profile: Path) -> Run:
         return run(*arguments, "--profile", profile, *word, text=text)
 
     return run_with_profile
-
-
-def json_of(run: Run, *arguments: object, text: str | None = None) -> Any:
-    """Returns the output of a command that must succeed."""
-    done = run(*arguments, "--json", text=text)
-    assert done.exit_code == 0, done.output
-    return json.loads(done.stdout)
-
-
-def code_of(run: Run, *arguments: object) -> str:
-    """Returns the error code of a command that must fail."""
-    done = run(*arguments, "--json")
-    assert done.exit_code == 1, done.output
-    return str(json.loads(done.stderr)["code"])

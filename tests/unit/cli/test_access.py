@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode
 from twinledger.cli.twins.access import reason
 from twinledger.client import (
     AccessDecision,

@@ -2,7 +2,7 @@
 
 import click
 
-from tests.unit.cli.test_help import LEAVES
+from tests.unit.cli.written_commands import LEAVES
 
 WITHOUT_TRANSACTIONS = """
     access explain, access list, block get, consortium evidence list, consortium evidence show,

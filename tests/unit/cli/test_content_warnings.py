@@ -2,7 +2,7 @@
 
 from unittest.mock import AsyncMock, Mock
 
-from tests.unit.client.looped import looped
+from tests.support.client.looped import looped
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.client import operations
 

@@ -5,10 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.unit.cli.conftest import Run, code_of, json_of
-from tests.unit.cli.test_operator_verbs import join
-from tests.unit.execution.chain import signer
-from tests.unit.proofs.cases import until_the_second_change
+from tests.support.cli.cases import join
+from tests.support.cli.running import Run, code_of, json_of
+from tests.support.execution.chain import signer
+from tests.support.proofs.cases import until_the_second_change
 from twinledger.client import Identity
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.recovery.file import RecoveryFile, draft

@@ -2,31 +2,14 @@
 
 import subprocess
 import sys
-from collections.abc import Iterator
 
 import click
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.cli.written_commands import commands_of, understand
-from twinledger.cli.root import COMMANDS, root
+from tests.support.cli.running import Run
+from tests.unit.cli.written_commands import ALL, LEAVES, commands_of, understand
+from twinledger.cli.root import COMMANDS
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
-
-
-def commands(
-    command: click.Command, path: tuple[str, ...] = ()
-) -> Iterator[tuple[tuple[str, ...], click.Command]]:
-    yield path, command
-    if isinstance(command, click.Group):
-        context = click.Context(command)
-        for name in command.list_commands(context):
-            subcommand = command.get_command(context, name)
-            assert subcommand is not None
-            yield from commands(subcommand, (*path, name))
-
-
-ALL = dict(commands(root))
-LEAVES = {path: command for path, command in ALL.items() if not isinstance(command, click.Group)}
 
 WITHOUT_JSON = {("node", "run"), ("mirror", "run")}
 """Runs until it is stopped and logs JSON lines anyway."""

@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.cli.test_tx import UPDATE
-from tests.unit.client.fake_node import FakeNode
-from tests.user import until
+from tests.support.cli.cases import UPDATE
+from tests.support.cli.running import Run
+from tests.support.cli.user import until
+from tests.support.client.fake_node import FakeNode
 from twinledger.cli.shell import interrupts
 from twinledger.cli.shell.sending import Sending
 from twinledger.cli.transactions import report

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.dtdl.documents import MOTOR, PUMP, interface, prop
+from tests.support.cli.running import Run
+from tests.support.twins.dtdl import MOTOR, PUMP, interface, prop
 
 
 @pytest.fixture(autouse=True)

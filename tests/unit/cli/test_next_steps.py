@@ -9,9 +9,9 @@ from pathlib import Path
 import click
 import pytest
 
-from tests.unit.cli.conftest import Run
+from tests.support.cli.running import Run
+from tests.support.cli.user import commands_in, printed, step_of
 from tests.unit.cli.written_commands import understand
-from tests.user import commands_in, printed, step_of
 from twinledger.cli.root import root
 from twinledger.cli.shell.connection import Connection
 from twinledger.ledger.catalogue import CATALOGUE

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.cli.conftest import Run, json_of
-from tests.unit.cli.test_twin import sent
-from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.support.cli.cases import join, sent
+from tests.support.cli.running import Run, json_of
+from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.sender import Sender
 from twinledger.node.main import _last_exit_of
@@ -51,13 +51,6 @@ def folder(run: Run, tmp_path: Path) -> Path:
 @pytest.fixture
 def genesis(folder: Path) -> Path:
     return folder.with_name("genesis.json")
-
-
-def join(run: Run, folder: Path, member: str, port: int) -> None:
-    addresses = ("--peer-address", f"127.0.0.1:{port}", "--client-address", f"127.0.0.1:{port + 1}")
-    about = ("--member", member, "--node", f"{member}-1", *addresses)
-    done = run("consortium", "join", "init", folder, *about)
-    assert done.exit_code == 0, done.output
 
 
 def test_a_node_is_made(run: Run, genesis: Path, folder: Path) -> None:

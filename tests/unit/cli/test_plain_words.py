@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import click
 
-from tests.unit.cli.test_help import ALL
+from tests.unit.cli.written_commands import ALL
 from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.ledger.catalogue import CATALOGUE
 

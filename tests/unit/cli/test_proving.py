@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeLedger, FakeNode
-from tests.unit.proofs.cases import Case, cases, world
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeLedger, FakeNode
+from tests.support.proofs.cases import Case, cases, world
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs.building.reads import parts_claim

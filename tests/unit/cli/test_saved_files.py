@@ -6,12 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run, code_of, json_of
-from tests.unit.cli.consortium.test_evidence import MAKER, submitted
-from tests.unit.cli.test_operator_verbs import join
-from tests.unit.cli.test_tx import UPDATE
-from tests.unit.client.fake_node import FakeNode
-from tests.unit.proofs.cases import cases, until_the_second_change
+from tests.support.cli.cases import MAKER, UPDATE, join, submitted
+from tests.support.cli.running import Run, code_of, json_of
+from tests.support.client.fake_node import FakeNode
+from tests.support.proofs.cases import cases, until_the_second_change
 from twinledger.client import Identity, Profile, TrustedHead
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.files.settings import Section, read_settings

@@ -4,18 +4,11 @@ import json
 
 import pytest
 
-from tests.unit.cli.conftest import Run, json_of
-from tests.unit.client.fake_node import FakeNode
+from tests.support.cli.cases import sent
+from tests.support.cli.running import Run, json_of
+from tests.support.client.fake_node import FakeNode
 from twinledger.client import Operation, Timestamp, Value, operations
-from twinledger.ledger.transaction import operation_messages
-from twinledger.v1 import transaction_pb2, twin_service_pb2
-
-
-def sent(node: FakeNode) -> Operation:
-    """The operation of the last transaction."""
-    body = transaction_pb2.SignedTransaction.FromString(node.received[-1]).body
-    (operation,) = operation_messages(body)
-    return operation
+from twinledger.v1 import twin_service_pb2
 
 
 def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> None:

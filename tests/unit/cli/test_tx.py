@@ -8,15 +8,14 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.support.cli.cases import UPDATE
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, connect_sync, operations
 from twinledger.ledger.json_form import message_from_json
 from twinledger.ledger.transaction import operation_messages
 from twinledger.proofs import signed_transactions
 from twinledger.v1 import transaction_pb2
-
-UPDATE = '{"operation": "update", "twin": "pump-7", "set": {"flow": %d.0}}\n'
 
 
 def lines(done: Result) -> dict[int, Any]:

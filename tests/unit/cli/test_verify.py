@@ -7,13 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
+from tests.support.cli.running import Run
+from tests.support.ledger.wire import create, set_
+from tests.support.proofs.cases import DAY, Case, cases, claim_of, until_the_second_change, world
+from tests.support.proofs.world import World
 from tests.unit.cli.written_commands import commands_of
-from tests.unit.ledger.wire import create, set_
-from tests.unit.proofs.cases import Case, cases, until_the_second_change, world
-from tests.unit.proofs.test_misleading import claim_of
-from tests.unit.proofs.test_wording import DAY
-from tests.unit.proofs.world import World
 from twinledger.ledger.names import TwinId
 
 CHAIN = world().genesis.chain_id.hex()

@@ -107,3 +107,19 @@ def _descend(words: Sequence[str]) -> tuple[click.Context, list[str]]:
             raise click.UsageError(f"{context.command_path} has no command {name}")
         context = click.Context(subcommand, parent=context, info_name=name)
     return context, left
+
+
+def commands(
+    command: click.Command, path: tuple[str, ...] = ()
+) -> Iterator[tuple[tuple[str, ...], click.Command]]:
+    yield path, command
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            subcommand = command.get_command(context, name)
+            assert subcommand is not None
+            yield from commands(subcommand, (*path, name))
+
+
+ALL = dict(commands(root))
+LEAVES = {path: command for path, command in ALL.items() if not isinstance(command, click.Group)}

@@ -1,16 +1,13 @@
 """Fake nodes for the tests of the SDK; every one is stopped when its test ends."""
 
 import math
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Iterator
 
 import pytest
 
-from tests.unit.client.fake_node import FakeLedger, FakeNode
-from twinledger.client import Identity, connect
+from tests.support.client.fake_node import FakeLedger, FakeNode, Nodes
+from twinledger.client import Identity
 from twinledger.client.reading import light_client
-
-Nodes = Callable[[int], list[FakeNode]]
 
 
 @pytest.fixture(autouse=True)
@@ -42,9 +39,3 @@ def node(nodes: Nodes) -> FakeNode:
 @pytest.fixture
 def identity() -> Identity:
     return Identity.generate("utility/gateway")
-
-
-def connected(*nodes: FakeNode, identity: Identity | None = None) -> Any:
-    """Returns a client of fake nodes, which prove nothing."""
-    addresses = [node.address for node in nodes]
-    return connect(addresses, insecure=True, verify=False, identity=identity)

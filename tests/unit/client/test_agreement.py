@@ -1,23 +1,20 @@
 """Uncertified state is accepted when more than f members report it."""
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import Any, cast
 
 import pytest
 
-from tests.transport_keys import credential
-from tests.unit.client.clock import put_into
-from tests.unit.client.looped import looped
-from tests.unit.consortium.governed import World
-from tests.unit.ledger.refusals import refused
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.clock import put_into
+from tests.support.client.looped import looped
+from tests.support.consortium.governed import World
+from tests.support.ledger.refusals import refused
+from tests.unit.client.sessions import session_of
 from twinledger.client import Identity, Ledger, connect, connecting
 from twinledger.client.connection import attempts
 from twinledger.client.connection import session as session_module
 from twinledger.client.connection.all_members import ReportedAnswer, ask_all
-from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode, needed
-from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.connection.session import Session
+from twinledger.client.connection.nodes import Endpoint, RemoteNode, needed
 from twinledger.client.reading import agreement, verified_reads
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.single_node import read_proposals
@@ -34,16 +31,6 @@ Reply = tuple[int, str]
 @pytest.fixture(autouse=True)
 def asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agreement, "_AGREE_SECONDS", 0)
-
-
-@asynccontextmanager
-async def session_of(count: int) -> AsyncIterator[Session]:
-    endpoints = [Endpoint(f"127.0.0.1:{port}", node_id=f"n{port}") for port in range(1, count + 1)]
-    session = Session(Nodes(endpoints, ReadTokens(None)), None)
-    try:
-        yield session
-    finally:
-        await session.nodes.close()
 
 
 async def answer(*replies: Reply | None, seen: int = 0) -> ReportedAnswer[str]:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.client.clock import Clock, put_into
-from tests.unit.client.looped import looped
+from tests.support.client.clock import Clock, put_into
+from tests.support.client.looped import looped
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection import attempts
 from twinledger.client.connection.attempts import Attempts, Deadline

@@ -14,10 +14,9 @@ from typing import Any, get_args, get_origin
 import pytest
 
 from scripts.blocking_generator import OUTPUT, ROOT, generate
-from tests.unit.client.conftest import Nodes
-from tests.unit.client.fake_node import FakeNode, Refusal
-from tests.unit.client.test_submit_many import updates
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import FakeNode, Nodes, Refusal
+from tests.support.ledger.refusals import refused
+from tests.unit.client.sessions import updates
 from twinledger.client import (
     Batcher,
     Code,

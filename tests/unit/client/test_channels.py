@@ -6,9 +6,9 @@ import time
 from contextlib import suppress
 
 from scripts.benchmark.links import Link
-from tests.transport_keys import credential
-from tests.unit.client.fake_node import FakeLedger, FakeNode
-from tests.unit.client.looped import looped
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.fake_node import FakeLedger, FakeNode
+from tests.support.client.looped import looped
 from twinledger.credentials.channels import open_channel
 
 ROUND_TRIP_S = 0.6

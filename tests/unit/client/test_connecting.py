@@ -6,10 +6,9 @@ from pathlib import Path
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes
-from tests.unit.client.fake_node import CHAIN_ID, FakeNode, Loss, Refusal
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import CHAIN_ID, FakeNode, Loss, Nodes, Refusal
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, connect
 from twinledger.credentials.diagnosis import Handshake, probe
 

@@ -10,8 +10,8 @@ from google.protobuf import duration_pb2
 from google.protobuf.any_pb2 import Any as AnyMessage
 from google.rpc import error_details_pb2, status_pb2
 
-from tests.unit.client.fake_node import FakeNode, Refusal
-from tests.unit.client.looped import looped, until
+from tests.support.client.fake_node import FakeNode, Refusal
+from tests.support.client.looped import looped, until
 from twinledger.client import Code
 from twinledger.client.connection.failures import (
     FinalStatus,

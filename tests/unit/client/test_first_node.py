@@ -7,10 +7,9 @@ from dataclasses import replace
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes
-from tests.unit.client.fake_node import CHAIN_ID, GIVE_UP_SECONDS
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import CHAIN_ID, GIVE_UP_SECONDS, Nodes
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Profile, TrustedNode, connect
 from twinledger.client.connection import nodes as nodes_module
 from twinledger.client.connection.nodes import Endpoint

@@ -7,39 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from tests.transport_keys import credential
-from tests.unit.client.fake_node import FakeNode
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.execution.chain import START_US, member
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.world import World
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.fake_node import FakeNode
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.histories import NEW, join, rotate
+from tests.support.proofs.world import World
 from twinledger.client import Code, Profile, TrustedNode, connect
 from twinledger.client.reading import light_client
-from twinledger.consortium.nodes import NodeCertificate
 from twinledger.credentials.channels import Credential
-from twinledger.ledger.names import MemberName
 from twinledger.proofs.bundle import Bundle
 from twinledger.v1 import ledger_service_pb2 as pb
-
-UNTIL_US = 2 * START_US
-
-
-def rotate(world: World, address: str, *certificates: bytes) -> None:
-    """A block in which maker's node gets an address and certificates."""
-    member = world.consortium.member(MemberName("maker"))
-    assert member is not None
-    records = tuple(NodeCertificate(der, UNTIL_US) for der in certificates)
-    record = replace(member.nodes[0], client_address=address, certificates=records)
-    world.write_consortium(world.consortium.with_member(replace(member, nodes=(record,))))
-
-
-def join(world: World, name: str, port: int) -> None:
-    """A block in which a member with a node joins; it is a witness from the next one on."""
-    before = world.consortium
-    members = tuple(sorted((*before.members, member(name, port)), key=lambda each: each.name))
-    world.write_consortium(replace(before, members=members, set_number=before.set_number + 1))
-    world.note_change()
 
 
 @dataclass
@@ -74,9 +53,6 @@ def case(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Case]:
     Profile(world.genesis.chain_id, (record,)).save(made.path)
     yield made
     node.stop()
-
-
-NEW = credential("maker-1").certificate
 
 
 @pytest.mark.parametrize("verify", [True, False])

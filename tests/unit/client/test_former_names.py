@@ -5,8 +5,7 @@ import subprocess
 import sys
 from typing import Any
 
-from tests.unit.client.conftest import connected
-from tests.unit.client.fake_node import FakeNode
+from tests.support.client.fake_node import FakeNode, connected
 from twinledger import client
 from twinledger.client import Code, Cursor, Identity, Permission, Role, TrustedNode, operations
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2

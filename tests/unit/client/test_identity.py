@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.ledger.key_file import SealCost, StoredKey

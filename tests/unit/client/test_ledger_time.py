@@ -7,13 +7,18 @@ from dataclasses import replace
 
 import pytest
 
-from tests.transport_keys import credential
-from tests.unit.client import clock
-from tests.unit.client.conftest import connected
-from tests.unit.client.fake_node import CHAIN_ID, GIVE_UP_SECONDS, FakeLedger, FakeNode
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.proofs.test_light import grown
+from tests.support.certificates.transport_keys import credential
+from tests.support.client import clock
+from tests.support.client.fake_node import (
+    CHAIN_ID,
+    GIVE_UP_SECONDS,
+    FakeLedger,
+    FakeNode,
+    connected,
+)
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.proofs.histories import grown
 from twinledger.client import Identity, Profile, TrustedNode, connect, connecting, operations
 from twinledger.client.connection import ledger_time
 from twinledger.client.connection.ledger_time import LIFETIME_US, LedgerTime

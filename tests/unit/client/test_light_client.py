@@ -8,14 +8,15 @@ from threading import Thread
 import pytest
 from grpc import ServicerContext
 
-from tests.unit.client import clock
-from tests.unit.client.fake_node import Refusal, abort
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_light import grown, head, other_since
-from tests.unit.proofs.world import World
-from twinledger.client import Code, Profile, TrustedNode, connect
+from tests.support.client import clock
+from tests.support.client.fake_node import Refusal, abort
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.histories import grown, head, other_since
+from tests.support.proofs.world import World
+from tests.unit.client.sessions import profile_of, proof
+from twinledger.client import Code, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import session
 from twinledger.client.proofs import TrustedHead
@@ -28,7 +29,6 @@ from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.ledger.heads.note import NoteLine, SignedNote
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import encode_claim
-from twinledger.proofs.light_client import follow
 from twinledger.v1 import consortium_service_pb2 as pbc
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import twin_service_pb2
@@ -55,13 +55,6 @@ def serve() -> Iterator[Serve]:
     yield start
     for node in made:
         node.stop()
-
-
-def profile_of(folder: Path, *nodes: ProvingNode) -> Path:
-    trusted = tuple(TrustedNode(each.name, each.address, "127.0.0.1:1", ()) for each in nodes)
-    path = folder / "profile.toml"
-    Profile(grown().genesis.chain_id, trusted, insecure=True).save(path)
-    return path
 
 
 def heads_of(world: World, size: int, since: int | None) -> Callable[[pb.ProveRequest], object]:
@@ -281,11 +274,6 @@ async def test_a_failure_to_save_the_head_at_exit_hides_no_result(
 
 def _disk_full(*_: object) -> None:
     raise OSError(28, "No space left on device")
-
-
-def proof(size: int):
-    raw = head(grown(), size)
-    return raw, follow(raw, grown().genesis.chain_id, None)
 
 
 def test_the_file_keeps_the_newer_head_whichever_process_writes_last(tmp_path: Path) -> None:

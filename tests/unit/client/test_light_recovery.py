@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.client.test_light_client import profile_of
-from tests.unit.client.test_light_client import proof as proof_of_head
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import set_, update
-from tests.unit.proofs.cases import recovered_world, until_the_second_change
-from tests.unit.proofs.world import World
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import set_, update
+from tests.support.proofs.cases import recovered_world, until_the_second_change
+from tests.support.proofs.world import World
+from tests.unit.client.sessions import profile_of
+from tests.unit.client.sessions import proof as proof_of_head
 from twinledger.client import Code, connect, proofs
 from twinledger.client.proofs import TrustedHead
 from twinledger.client.reading import light_client

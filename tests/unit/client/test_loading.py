@@ -1,23 +1,13 @@
 """Imports cost start-up time, so the SDK's names are loaded on first use."""
 
 import ast
-import subprocess
-import sys
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 import twinledger.client
-
-
-def loaded_by(statement: str) -> set[str]:
-    """Every module that a fresh interpreter has loaded after a statement."""
-    program = f"import sys; sys.path[:0] = {sys.path!r}; {statement}; print(*sys.modules)"
-    done = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True
-    )
-    return set(done.stdout.split())
+from tests.support.imports import loaded_by
 
 
 def imports_that_type_checkers_see() -> list[tuple[str, str]]:

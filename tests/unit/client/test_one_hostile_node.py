@@ -3,21 +3,27 @@
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing
 from typing import Any
 
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Loss, Refusal, Silence
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_light import grown
+from tests.support.client.fake_node import (
+    GIVE_UP_SECONDS,
+    FakeNode,
+    Loss,
+    Nodes,
+    Refusal,
+    Silence,
+    connected,
+)
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.histories import grown
+from tests.unit.client.sessions import watch
 from twinledger.client import (
     Code,
-    Cursor,
     Identity,
     Ledger,
     LedgerError,
@@ -124,11 +130,6 @@ async def test_a_node_that_contradicts_the_others_is_named(
 
 async def get(ledger: Ledger) -> object:
     return await ledger.twins.get("pump-7")
-
-
-async def watch(ledger: Ledger) -> object:
-    async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
-        return await anext(updates)
 
 
 async def blocks(ledger: Ledger) -> object:

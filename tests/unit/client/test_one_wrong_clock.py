@@ -6,13 +6,12 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, Refusal
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.client.test_one_hostile_node import watch
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_light import grown
+from tests.support.client.fake_node import GIVE_UP_SECONDS, Nodes, Refusal, connected
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.histories import grown
+from tests.unit.client.sessions import watch
 from twinledger.client import Code, Identity, Ledger, connect, operations, proofs
 from twinledger.client.connection import attempts
 from twinledger.client.sending import pipeline

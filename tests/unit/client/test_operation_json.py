@@ -5,119 +5,14 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import batch, migrate, record
-from tests.unit.twins.models.build import array, enum, model, prop
-from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
-from twinledger.consortium.governance.changes import (
-    AdmitMember,
-    ChangeProtocol,
-    ChangeRules,
-    GrantNamespaces,
-    RemoveMember,
-)
-from twinledger.ledger.heads.endorsement import KeyEndorsement
+from tests.support.execution.chain import MAKER, Chain
+from tests.support.ledger.refusals import refused
+from tests.support.twins.every_operation import EVERY_KIND
+from twinledger.client import Code, LedgerError, Operation, operations
 from twinledger.ledger.json_form import parse, to_json
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.names import MemberName
-from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS, read_operation
-from twinledger.v1.rule_pb2 import Expression, RuleDefinition
-
-EVERY_KIND = [
-    operations.create_twin(
-        "pump-7",
-        set={"flow": 13.0, "n": 13},
-        desired={"flow": 15.0},
-        model="dtmi:x:Pump;1",
-        observed_at=-5,
-    ),
-    operations.create_twin("pump-8"),
-    operations.update_twin(
-        "pump-7",
-        [
-            operations.set_property("raw", b"\x00\xff"),
-            operations.delete_property("old", Section.DESIRED),
-            operations.increment_property("starts", 1),
-            operations.increment_property("hours", 0.5),
-            operations.set_property("at", Timestamp(7)),
-            operations.set_property("odd", {"$x": [None, True]}),
-        ],
-        expected_version=0,
-        observed_at=1_000,
-    ),
-    operations.relate("pump-7", "feeds", "tank-1", expected_version=2),
-    operations.unrelate("pump-7", "feeds", "tank-1", observed_at=0),
-    operations.retire_twin("pump-7", successor="pump-8", expected_version=3),
-    record(
-        "pump-7", batch("flow", [1, 2], [0.5, -0.0]), batch("n", [3], [-4]), batch("s", [5], ["on"])
-    ),
-    migrate(
-        "pump-7",
-        "dtmi:maker:Pump;2",
-        operations.delete_property("note"),
-        properties=["reported/flow"],
-        relationships=["feeds/tank-1"],
-    ),
-    operations.register_model(
-        model("dtmi:maker:Pump;1", prop("modes", array(enum("on", "off"))), extends=["dtmi:a:B;1"])
-    ),
-    operations.send_command("pump-7", "reboot", deadline=5),
-    operations.send_command("pump-7", "motor/start", {"rpm": 5.0}, deadline=5, device="utility/gw"),
-    operations.answer_command("pump-7", "reboot", 2),
-    operations.answer_command("pump-7", "motor/start", 3, [1]),
-    operations.answer_command("pump-7", "motor/start", 3, error="jammed"),
-    operations.put_content("pump-7", "reported/price", bytes(32), ["member:maker"], observed_at=5),
-    operations.share_content("pump-7", "file/a.pdf", add=["member:maker"], remove=["member:a"]),
-    operations.erase_content("pump-7", "file/a.pdf", expected_version=3),
-    operations.raise_event("pump-7", "overheated"),
-    operations.raise_event("pump-7", "motor/stalled", {"rpm": 0.0}),
-    operations.put_rule(
-        "pump-7",
-        operations.rule(
-            "member:maker",
-            [Permission.READ | Permission.WRITE, Permission.ADMINISTER],
-            path="reported/motor",
-            effect=Effect.REVOKE,
-            expires_at=5,
-        ),
-        expected_version=3,
-    ),
-    operations.delete_rule("pump-7", "everyone", path="desired", effect=Effect.REVOKE),
-    operations.put_sign_off(
-        "pump-7",
-        operations.sign_off(
-            2, ["member:maker", "identity:utility/admin"], [Permission.TRANSFER], expires_at=9
-        ),
-    ),
-    operations.delete_sign_off("pump-7", path="reported", expected_version=1),
-    operations.transfer_twin("pump-7", "maker", expected_version=2),
-    operations.admit_identity("utility/gw", bytes(32), Role.DEVICE),
-    operations.admit_identity("utility/gw", bytes(32), Role.DEVICE, valid_from=5, valid_until=9),
-    operations.admit_identity(
-        "utility/deputy", bytes(32), Role.ADMIN, endorsement=KeyEndorsement("admin", bytes(64))
-    ),
-    operations.add_rule(
-        RuleDefinition(name="open", model="Valve", require=Expression(read="reported/open")), 2
-    ),
-    operations.accept_rule("utility/open", 2),
-    operations.disable_rule("utility/open", everywhere=True),
-    operations.revoke_identity("utility/gw"),
-    operations.rotate_key("utility/gw", bytes(32)),
-    operations.propose(bytes(32), AdmitMember(b"join file")),
-    operations.propose(bytes(32), RemoveMember(MemberName("maker"))),
-    operations.propose(bytes(32), ChangeRules((("admit_member_percent", 60),), (("x", -1),))),
-    operations.propose(bytes(32), ChangeProtocol(2, 99)),
-    operations.propose(bytes(32), GrantNamespaces(("dtmi:com:example",), "maker")),
-    operations.vote(7, bytes(32), approve=True),
-    operations.withdraw(7),
-    operations.update_node("a-1", peer_address="h:1", add_certificate=(b"der", 5)),
-    operations.replace_node("a-1", b"join file"),
-    operations.bring_node(b"join file"),
-    operations.submit_evidence(b"evidence"),
-]
 
 
 @pytest.mark.parametrize("operation", EVERY_KIND, ids=lambda each: each.WhichOneof("kind"))

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import Chain
-from tests.unit.twins.models.build import model
+from tests.support.execution.chain import Chain
+from tests.support.twins.build import model
 from twinledger.client.models import packed
 from twinledger.client.operations import register_model
 from twinledger.client.sending.packing import Cost, Room

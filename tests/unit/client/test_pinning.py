@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.strange_certificates import STRANGE
-from tests.transport_keys import credential
-from tests.unit.client.fake_node import CHAIN_ID, FakeLedger, FakeNode
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.certificates.strange_certificates import STRANGE
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.fake_node import CHAIN_ID, FakeLedger, FakeNode
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Profile, TrustedNode, connect
 from twinledger.credentials.channels import Credential
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Profile, TrustedNode
 from twinledger.client.connection.nodes import endpoints_of
 

@@ -5,9 +5,8 @@ from pathlib import Path
 import pytest
 from grpc import ServicerContext
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import FakeNode, Loss, Refusal, abort
-from tests.unit.client.looped import looped
+from tests.support.client.fake_node import FakeNode, Loss, Nodes, Refusal, abort, connected
+from tests.support.client.looped import looped
 from twinledger.client import (
     Code,
     Direction,

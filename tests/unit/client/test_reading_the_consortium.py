@@ -5,9 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.consortium.governed import World
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.consortium.governed import World
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, IdentityRecord, LedgerError, Role
 from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consortium.governance.changes import ChangeProtocol

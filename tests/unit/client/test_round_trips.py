@@ -9,13 +9,12 @@ from typing import Any
 
 import pytest
 
-from tests.transport_keys import credential
-from tests.unit.client import clock
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeLedger
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.client.test_following_trust import rotate
-from tests.unit.proofs.test_light import grown
+from tests.support.certificates.transport_keys import credential
+from tests.support.client import clock
+from tests.support.client.fake_node import GIVE_UP_SECONDS, FakeLedger
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.proofs.histories import grown, rotate
 from twinledger.client import Profile, TrustedNode, connect
 from twinledger.client.reading import light_client
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.clock import Clock, put_into
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.clock import Clock, put_into
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection import attempts
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline

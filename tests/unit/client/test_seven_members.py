@@ -5,9 +5,9 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.client.test_agreement import session_of
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.unit.client.sessions import session_of
 from twinledger.client import Code, Expired, LedgerError
 from twinledger.client.connection import attempts
 from twinledger.client.connection.nodes import RemoteNode

@@ -6,11 +6,10 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client import clock
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import FakeLedger, FakeNode, Loss, Refusal
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client import clock
+from tests.support.client.fake_node import FakeLedger, FakeNode, Loss, Nodes, Refusal, connected
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, operations
 from twinledger.client.connection import attempts
 from twinledger.client.connection.session import TIMEOUT_SECONDS

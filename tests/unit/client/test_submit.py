@@ -3,10 +3,9 @@
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import FakeNode, Loss, Refusal, Silence
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import FakeNode, Loss, Nodes, Refusal, Silence, connected
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import (
     Code,
     Cursor,

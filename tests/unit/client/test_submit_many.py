@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client import clock
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import FakeNode, Refusal, Silence
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client import clock
+from tests.support.client.fake_node import FakeNode, Nodes, Refusal, Silence, connected
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.unit.client.sessions import updates
 from twinledger.client import (
     Code,
     Identity,
@@ -29,13 +29,6 @@ from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.sending import pipeline
 
 TIMEOUT_S = 60.0
-
-
-def updates(count: int) -> list[Operation]:
-    return [
-        operations.update_twin("pump-7", [operations.set_property("flow", float(number))])
-        for number in range(count)
-    ]
 
 
 @looped

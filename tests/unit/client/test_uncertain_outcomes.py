@@ -7,18 +7,19 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import (
+from tests.support.client.fake_node import (
     GIVE_UP_SECONDS,
     FakeLedger,
     FakeNode,
     Loss,
+    Nodes,
     Refusal,
     Silence,
     abort,
+    connected,
 )
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.client import (
     Code,
     Expired,

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Timestamp
 from twinledger.client.wire import from_message, microseconds, to_message
 from twinledger.ledger.json_form import parse, value_from_json, value_to_json

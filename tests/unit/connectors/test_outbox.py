@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, Profile
 from twinledger.connectors import Answer, Kind, Outbox, Problem, Reading, store
 

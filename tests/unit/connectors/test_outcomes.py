@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Expired, LedgerError
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.store import Pending

@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consensus.cluster import (
+from tests.support.consensus.cluster import (
     ELECTION,
     ELECTION_TICKS,
     PATIENCE,

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain, quorum_proof
+from tests.support.consensus.cluster import GENESIS, Cluster, chain, quorum_proof
 from twinledger.consensus import (
     Append,
     AppendAccepted,

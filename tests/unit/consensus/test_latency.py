@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.consensus.cluster import ELECTION_TICKS, PATIENCE, Cluster
+from tests.support.consensus.cluster import ELECTION_TICKS, PATIENCE, Cluster
 from twinledger.consensus import Message, NodeId, ReadRequest, Role, TimeoutNow
 
 A, B, C, D = map(NodeId, "abcd")

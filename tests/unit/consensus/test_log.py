@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Disk, chain
+from tests.support.consensus.cluster import GENESIS, Disk, chain
 from twinledger.consensus import (
     Configuration,
     Entry,

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.consensus.cluster import Cluster
+from tests.support.consensus.cluster import Cluster
 from twinledger.consensus import (
     Append,
     ChangeInProgress,

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consensus.cluster import (
+from tests.support.consensus.cluster import (
     ELECTION_TICKS,
     GENESIS,
     PATIENCE,

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain, work_for
+from tests.support.consensus.cluster import GENESIS, Cluster, chain, work_for
 from twinledger.consensus import (
     Append,
     AppendAccepted,

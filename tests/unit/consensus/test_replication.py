@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain
+from tests.support.consensus.cluster import GENESIS, Cluster, chain
 from twinledger.consensus import (
     Append,
     AppendAccepted,

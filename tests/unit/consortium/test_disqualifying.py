@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.unit.consortium.governed import World, admit, join_of, remove
-from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import signer
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.governed import World, admit, join_of, remove
+from tests.support.consortium.liars import evidence_against
+from tests.support.execution.chain import signer
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.convictions import CONVICTIONS, Conviction, convictions
 from twinledger.consortium.governance.changes import ChangeRules

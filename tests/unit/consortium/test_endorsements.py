@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from tests.lengths import seeds
-from tests.unit.consortium.governed import World
-from tests.unit.execution.chain import signer
+from tests.support.consortium.governed import World
+from tests.support.execution.chain import signer
+from tests.support.lengths import seeds
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.operations.identities import AdmitIdentity, RevokeIdentity, RotateKey

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.execution.chain import START_US, member, signer, two_members
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import START_US, member, signer, two_members
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.files.genesis import Genesis, build, chain_id
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, member, signer, two_members
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import MAKER, UTILITY, member, signer, two_members
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.signed_file import SignedFile

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consortium.governed import DAY_US, World, admit, join_of, join_with, remove
-from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import member, signer
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.governed import DAY_US, World, admit, join_of, join_with, remove
+from tests.support.consortium.liars import evidence_against
+from tests.support.execution.chain import member, signer
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.configuration import successors
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, build_join

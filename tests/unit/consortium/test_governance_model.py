@@ -6,8 +6,8 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.lengths import by_length
-from tests.unit.consortium.governed import DAY_US, World, admit, remove
+from tests.support.consortium.governed import DAY_US, World, admit, remove
+from tests.support.lengths import by_length
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.operations.governance import Withdraw
 from twinledger.consortium.rules import Rules

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, key_proof, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, create, revoke
+from tests.support.execution.chain import MAKER, UTILITY, Chain, key_proof, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import admit, create, revoke
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Admin, load_consortium
 from twinledger.ledger.canonical import decode, encode

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.execution.chain import member, signer
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import member, signer
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import verify

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import START_US, member, two_members
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import START_US, member, two_members
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.members import Consortium, consortium_hash
 from twinledger.consortium.rules import DEFAULT_RULES
 from twinledger.ledger.canonical import decode, encode

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consortium.governed import World, admit, remove
-from tests.unit.execution.chain import MAKER, START_US, Chain, member
-from tests.unit.execution.hostile import ground, ruling, voting
-from tests.unit.ledger.wire import create, set_, update
-from tests.unit.twins.models.build import model
+from tests.support.consortium.governed import World, admit, remove
+from tests.support.execution.chain import MAKER, START_US, Chain, member
+from tests.support.execution.hostile import ground, ruling, voting
+from tests.support.ledger.wire import create, set_, update
+from tests.support.twins.build import model
 from twinledger.client import operations
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.changes import GrantNamespaces

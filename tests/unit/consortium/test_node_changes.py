@@ -6,9 +6,9 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.consortium.governed import World, admit, join_of
-from tests.unit.execution.chain import START_US, signer
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.governed import World, admit, join_of
+from tests.support.execution.chain import START_US, signer
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consensus.changes import leave_joint
 from twinledger.consortium.configuration import agreed_nodes

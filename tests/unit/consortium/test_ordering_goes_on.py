@@ -7,7 +7,7 @@ lost all the same, by more disks than it bears; but no change that the members m
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.unit.consortium.governed import World, join_of, remove
+from tests.support.consortium.governed import World, join_of, remove
 from twinledger.consensus import Configuration, Index, NodeId
 from twinledger.consensus.changes import leave_joint, next_configuration
 from twinledger.consortium.configuration import (

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, signer
-from tests.unit.ledger.wire import admit, revoke
+from tests.support.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, signer
+from tests.support.ledger.wire import admit, revoke
 from twinledger.client.operations import update_node
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.ledger.roles import Role

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consortium.governed import World, admit, join_of, remove
-from tests.unit.execution.chain import MAKER, Chain, key_proof, member, signer
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.governed import World, admit, join_of, remove
+from tests.support.execution.chain import MAKER, Chain, key_proof, member, signer
+from tests.support.ledger.refusals import refused
 from twinledger.client.operations import rotate_key, update_node
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeRules

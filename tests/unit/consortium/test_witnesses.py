@@ -4,8 +4,8 @@ from itertools import combinations
 
 import pytest
 
-from tests.unit.ledger.heads import NOW_S, ORIGIN, witness_key
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.heads import NOW_S, ORIGIN, witness_key
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.rules import (
     MEMBERS_MAX,
     Rules,

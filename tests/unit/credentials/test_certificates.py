@@ -11,7 +11,11 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from tests.strange_certificates import STRANGE, of_version_5, with_an_extension_twice
+from tests.support.certificates.strange_certificates import (
+    STRANGE,
+    of_version_5,
+    with_an_extension_twice,
+)
 from twinledger.credentials import certificates
 from twinledger.credentials.certificates import fingerprint, host_names, to_der, to_pem
 from twinledger.credentials.channels import Credential

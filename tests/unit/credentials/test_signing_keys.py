@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node
 from twinledger.credentials.node_keys import (

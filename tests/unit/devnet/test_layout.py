@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.devnet.creation import PORTS_VARIABLE, free_ports
 from twinledger.ledger.errors import Code
 

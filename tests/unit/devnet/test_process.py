@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.user import until
+from tests.support.cli.user import until
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.devnet import process
 from twinledger.devnet.process import NodeProcess

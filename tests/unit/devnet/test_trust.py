@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.transport_keys import credential
-from tests.unit.client.looped import looped
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.client.test_following_trust import NEW, join, rotate
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.world import World
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.looped import looped
+from tests.support.client.proving_node import ProvingNode
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.histories import NEW, join, rotate
+from tests.support.proofs.world import World
 from twinledger.client import Code, Identity, Profile, TrustedNode
 from twinledger.devnet.layout import Layout, NodeEntry, key_path, profile_path
 from twinledger.devnet.updating import refresh_profile

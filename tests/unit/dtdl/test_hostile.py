@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.twins.dtdl import V2, V3, Json, array, chain, content, interface, obj, prop
 from tests.unit.dtdl.corpus import parse_json
-from tests.unit.dtdl.documents import V2, V3, Json, array, chain, content, interface, obj, prop
 from twinledger.dtdl.parser import MODELS_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Rule
 

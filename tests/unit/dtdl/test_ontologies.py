@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.execution.chain import START_US, Chain, member, signer
+from tests.support.ledger.wire import batch, record
 from tests.unit.dtdl.corpus import needs_ontologies, ontology
-from tests.unit.execution.chain import START_US, Chain, member, signer
-from tests.unit.ledger.wire import batch, record
 from twinledger.client import operations as op
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.dtdl.parser import parse

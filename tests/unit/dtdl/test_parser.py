@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.dtdl.corpus import parse_json
-from tests.unit.dtdl.documents import (
+from tests.support.twins import build
+from tests.support.twins.dtdl import (
     MOTOR,
     PUMP,
     UNITS,
@@ -19,7 +19,7 @@ from tests.unit.dtdl.documents import (
     obj,
     prop,
 )
-from tests.unit.twins.models import build
+from tests.unit.dtdl.corpus import parse_json
 from twinledger.dtdl.parser import parse
 from twinledger.dtdl.problems import Rule, Verdict
 from twinledger.ledger.json_form import to_json

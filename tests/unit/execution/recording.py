@@ -16,11 +16,13 @@ from typing import Any
 
 from nacl.bindings import crypto_core_ed25519_add
 
-from tests.unit.execution.chain import UTILITY, Chain, signer
-from tests.unit.execution.hostile import founded
-from tests.unit.execution.rule_traffic import RuleTraffic
-from tests.unit.execution.ruling import MODEL, adopt
-from tests.unit.execution.test_second_implementation import (
+from tests.support.execution.chain import UTILITY, Chain, signer
+from tests.support.execution.hostile import founded
+from tests.support.execution.rule_traffic import RuleTraffic
+from tests.support.execution.ruling import MODEL, adopt
+from tests.support.execution.twin_traffic import LIMITS, populated
+from tests.support.ledger.wire import create, delete, set_, update
+from tests.support.reference.comparison import (
     NARROW,
     Both,
     append,
@@ -32,8 +34,6 @@ from tests.unit.execution.test_second_implementation import (
     run_models,
     run_twins,
 )
-from tests.unit.execution.twin_traffic import LIMITS, populated
-from tests.unit.ledger.wire import create, delete, set_, update
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 from twinledger.ledger import domains

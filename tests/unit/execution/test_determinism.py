@@ -11,9 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.conftest import require_compiled
-from tests.lengths import endurance
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, MemoryState
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, UTILITY, Chain, MemoryState
+from tests.support.ledger.wire import (
     create,
     delete,
     increment,
@@ -23,7 +22,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.naive import naive_whole_root
+from tests.support.lengths import endurance
+from tests.support.reference.naive import naive_whole_root
 from twinledger.ledger.receipt import EventKind
 from twinledger.v1.operation_pb2 import Operation
 
@@ -111,7 +111,7 @@ def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_loca
 def fuzzed(transactions: int, surroundings: dict[str, str]) -> subprocess.Popen[str]:
     path = os.pathsep.join(str(ROOT / part) for part in ("node", "consensus", "proto", "."))
     return subprocess.Popen(
-        [sys.executable, "-m", "tests.unit.execution.fuzzing", "0", str(transactions)],
+        [sys.executable, "-m", "tests.support.execution.fuzzing", "0", str(transactions)],
         env={**os.environ, **surroundings, "PYTHONPATH": path},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

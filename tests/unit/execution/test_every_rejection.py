@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consortium.governed import join_of
-from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import (
+from tests.support.consortium.governed import join_of
+from tests.support.consortium.liars import evidence_against
+from tests.support.execution.chain import (
     MAKER,
     SECOND_US,
     START_US,
@@ -19,10 +19,11 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
-from tests.unit.execution.hostile import proposal_of
-from tests.unit.execution.ruling import adopt, adopted, definition
-from tests.unit.execution.test_transaction import BAD as BAD_TRANSACTIONS
-from tests.unit.ledger.wire import (
+from tests.support.execution.hostile import proposal_of
+from tests.support.execution.ruling import adopt, adopted, definition
+from tests.support.execution.transactions import BAD as BAD_TRANSACTIONS
+from tests.support.execution.transactions import passing, proposing
+from tests.support.ledger.wire import (
     admit,
     batch,
     create,
@@ -41,8 +42,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import enum, model, prop
-from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
+from tests.support.twins.bad_operations import BAD as BAD_OPERATIONS
+from tests.support.twins.build import enum, model, prop
 from twinledger.client.operations import (
     accept_rule,
     add_rule,
@@ -64,15 +65,10 @@ from twinledger.client.operations import (
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.governance.changes import (
     AdmitMember,
-    Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import count
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
@@ -83,7 +79,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
-from twinledger.ledger.transaction import Signer, assemble, sign
+from twinledger.ledger.transaction import assemble, sign
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.content.records import PATHS_MAX
 from twinledger.twins.operations.lifecycle import CreateTwin
@@ -341,21 +337,6 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.WITNESS_DISQUALIFIED: accusing_again,
     Code.IDENTITY_EXISTS: lambda chain: chain.sign(admit("utility/admin", KEY, Role.OPERATOR)),
 }
-
-
-def proposing(chain: Chain, change: Change, by: Signer = UTILITY) -> bytes:
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
-    return chain.sign(propose(ground, change), by=[by])
-
-
-def passing(chain: Chain, change: Change) -> None:
-    """One proposes and the other approves: both members, or two of three."""
-    chain.append(proposing(chain, change))
-    number = count(chain.state)
-    (passed,) = chain.append(
-        chain.sign(vote(number, proposal_of(chain, number).plan, approve=True), by=[MAKER])
-    )
-    assert passed.committed
 
 
 def used(chain: Chain) -> bytes:

@@ -5,11 +5,11 @@ from hashlib import sha256
 
 import pytest
 
-from tests.unit.consortium.recovery.drafting import recovery
-from tests.unit.execution.chain import SECOND_US, START_US, UTILITY, Chain, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, create, delete, increment, relate, set_, update
-from tests.unit.twins.naive import naive_whole_root
+from tests.support.consortium.drafting import recovery
+from tests.support.execution.chain import SECOND_US, START_US, UTILITY, Chain, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import admit, create, delete, increment, relate, set_, update
+from tests.support.reference.naive import naive_whole_root
 from twinledger.consensus import Configuration, EntryKind, Index
 from twinledger.consortium.configuration import CONFIGURATION_KEY, load_configuration
 from twinledger.consortium.members import (

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from nacl.signing import SigningKey, VerifyKey
 
-from tests.unit.execution.second_implementation import (
+from tests.support.reference.second_implementation import (
     Ledger,
     Timestamp,
     certifiers,

@@ -10,8 +10,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from tests.unit.execution.chain import Chain
-from tests.unit.execution.rules.second_rules import LedgerWithRules
+from tests.support.execution.chain import Chain
+from tests.support.reference.second_rules import LedgerWithRules
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.receipt import EventKind, Receipt

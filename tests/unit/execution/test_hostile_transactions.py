@@ -10,11 +10,11 @@ from typing import Final
 
 import pytest
 
-from tests.lengths import endurance
-from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, judged
-from tests.unit.execution.hostile import Hostile, copied, founded
-from tests.unit.ledger.wire import create
-from tests.unit.twins.content import properties
+from tests.support.execution.chain import Chain, Judged, MemoryState, identities, judged
+from tests.support.execution.hostile import Hostile, copied, founded
+from tests.support.ledger.wire import create
+from tests.support.lengths import endurance
+from tests.support.twins.content import properties
 from twinledger.consensus import EntryKind
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.distinct import describe_duplicate

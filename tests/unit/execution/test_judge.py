@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consortium.governed import join_of, join_with
-from tests.unit.execution.chain import (
+from tests.support.consortium.governed import join_of, join_with
+from tests.support.execution.chain import (
     MAKER,
     SECOND_US,
     START_US,
@@ -22,10 +22,10 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
-from tests.unit.execution.hostile import proposal_of
-from tests.unit.execution.test_transaction import BAD
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import (
+from tests.support.execution.hostile import proposal_of
+from tests.support.execution.transactions import BAD
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import (
     admit,
     create,
     increment,

@@ -6,10 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import START_US, UTILITY, Chain, signer
-from tests.unit.execution.ruling import adopted, definition
-from tests.unit.execution.steps import steps
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import START_US, UTILITY, Chain, signer
+from tests.support.execution.ruling import adopted, definition
+from tests.support.ledger.wire import (
     admit,
     batch,
     create,
@@ -26,7 +25,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
+from tests.support.twins.build import array, enum, map_of, model, prop, relationship
+from tests.unit.execution.steps import steps
 from twinledger.client.operations import (
     answer_command,
     disable_rule,

@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from tests.unit.execution.chain import MemoryState
+from tests.support.execution.chain import MemoryState
 from twinledger.ledger.state import Overlay
 
 keys = st.binary(max_size=3).map(lambda raw: bytes(byte % 3 for byte in raw))

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.unit.execution.chain import START_US, UTILITY, Chain
-from tests.unit.execution.test_transaction import BAD
-from tests.unit.ledger.wire import create
+from tests.support.execution.chain import START_US, UTILITY, Chain
+from tests.support.execution.transactions import BAD
+from tests.support.ledger.wire import create
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code

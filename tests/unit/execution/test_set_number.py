@@ -1,6 +1,6 @@
 """A block raises the witness set's number by at most one, however many changes it makes."""
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain
+from tests.support.execution.chain import MAKER, UTILITY, Chain
 from twinledger.client import operations as governance
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium

@@ -5,10 +5,10 @@ from contextlib import suppress
 
 import pytest
 
-from tests.unit.execution import second_implementation
-from tests.unit.execution.test_transaction import ADMIN, CHAIN, GATEWAY, UPDATE
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_corruption import REFERENCE
+from tests.support.execution.transactions import ADMIN, CHAIN, GATEWAY, UPDATE
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.verdicts import REFERENCE
+from tests.support.reference import second_implementation
 from twinledger.execution.prepare import prepare
 from twinledger.ledger import domains, keys
 from twinledger.ledger.errors import Code, LedgerError

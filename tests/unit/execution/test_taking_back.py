@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from tests.unit.execution.chain import START_US, Chain, member, signer
+from tests.support.execution.chain import START_US, Chain, member, signer
 from twinledger.client import operations
 from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.consortium.files.genesis import Genesis, build

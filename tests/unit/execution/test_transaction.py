@@ -1,6 +1,5 @@
 """Transactions: naming, signing, and every structural check."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from hashlib import sha256
 
@@ -8,12 +7,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, set_, update
+from tests.support.execution.transactions import (
+    ADMIN,
+    BAD,
+    CHAIN,
+    GATEWAY,
+    SALT,
+    UNKNOWN_FIELD,
+    UPDATE,
+    signed,
+)
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, set_, update
 from twinledger.execution.transaction import check_signatures, parse
 from twinledger.ledger import transaction as transactions
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import (
@@ -25,27 +33,8 @@ from twinledger.ledger.transaction import (
     sign,
     signature,
 )
-from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
+from twinledger.v1.transaction_pb2 import SignedTransaction
 from twinledger.v1.value_pb2 import ListValue, Value
-
-CHAIN = bytes(range(32))
-SALT = b"0123456789abcdef"
-ADMIN = Signer(IdentityName("utility/admin"), SigningKey.load(b"a" * 32))
-GATEWAY = Signer(IdentityName("maker/gateway"), SigningKey.load(b"g" * 32))
-UPDATE = update("pump-7", set_("flow", 13.0))
-UNKNOWN_FIELD = bytes.fromhex("980601")  # field 99, a varint
-
-
-def signed(*signers: Signer) -> bytes:
-    return sign(CHAIN, signers or (ADMIN,), [UPDATE], 1_000, SALT)
-
-
-def edited(edit: Callable[[TransactionBody], object]) -> bytes:
-    """A rightly signed transaction whose body was edited before signing."""
-    body = TransactionBody.FromString(SignedTransaction.FromString(signed()).body)
-    edit(body)
-    raw = body.SerializeToString()
-    return assemble(raw, [signature(raw, ADMIN.key)])
 
 
 def test_a_signed_transaction_is_read_and_its_signatures_pass():
@@ -106,99 +95,11 @@ def test_a_signature_for_another_purpose_is_refused():
             check_signatures(transaction)
 
 
-def resigned(count: int) -> bytes:
-    outer = SignedTransaction.FromString(signed())
-    return assemble(outer.body, [outer.signatures[0]] * count)
-
-
-def author_edit(**changes: object) -> bytes:
-    def edit(body: TransactionBody) -> None:
-        for name, value in changes.items():
-            setattr(body.authors[0], name, value)
-
-    return edited(edit)
-
-
 def deep_value(levels: int) -> Value:
     value = Value(int_value=1)
     for _ in range(levels):
         value = Value(list_value=ListValue(items=[value]))
     return value
-
-
-BAD: dict[str, tuple[bytes, Code]] = {
-    "nothing": (b"", Code.MALFORMED),
-    "garbage": (b"\xff" * 20, Code.MALFORMED),
-    "no body": (assemble(b"", [bytes(64)]), Code.MALFORMED),
-    "a garbage body": (assemble(b"\xff" * 20, [bytes(64)]), Code.MALFORMED),
-    "text that is not UTF-8": (
-        assemble(parse(signed(), DEFAULT_LIMITS).body.replace(b"pump", b"pu\xffp"), [bytes(64)]),
-        Code.MALFORMED,
-    ),
-    "an unknown field around the body": (signed() + UNKNOWN_FIELD, Code.UNKNOWN_FIELD),
-    "an unknown field in the body": (
-        edited(lambda body: body.MergeFromString(UNKNOWN_FIELD)),
-        Code.UNKNOWN_FIELD,
-    ),
-    "an unknown field in an author": (
-        edited(lambda body: body.authors[0].MergeFromString(UNKNOWN_FIELD)),
-        Code.UNKNOWN_FIELD,
-    ),
-    "an unknown field in an operation": (
-        edited(lambda body: body.operations[0].MergeFromString(UNKNOWN_FIELD)),
-        Code.UNKNOWN_FIELD,
-    ),
-    "an unknown field in a value": (
-        edited(
-            lambda body: (
-                body.operations[0].update_twin.changes[0].set.MergeFromString(UNKNOWN_FIELD)
-            )
-        ),
-        Code.UNKNOWN_FIELD,
-    ),
-    "an operation of the future": (
-        edited(lambda body: body.operations.add().MergeFromString(bytes.fromhex("9a0600"))),
-        Code.UNKNOWN_FIELD,
-    ),
-    "an operation of no kind": (
-        edited(lambda body: body.operations.add()),
-        Code.UNKNOWN_OPERATION,
-    ),
-    "a short chain id": (
-        edited(lambda body: setattr(body, "chain_id", CHAIN[:31])),
-        Code.MALFORMED,
-    ),
-    "a long salt": (edited(lambda body: setattr(body, "salt", SALT + b"x")), Code.MALFORMED),
-    "no author": (
-        edited(lambda body: body.ClearField("authors")),
-        Code.MALFORMED,
-    ),
-    "a bad author": (author_edit(identity="admin"), Code.BAD_IDENTITY),
-    "an unknown suite": (author_edit(suite=2), Code.UNKNOWN_SUITE),
-    "no suite": (author_edit(suite=0), Code.UNKNOWN_SUITE),
-    "a short key": (author_edit(public_key=bytes(31)), Code.BAD_KEY),
-    "an author twice": (signed(ADMIN, ADMIN), Code.DUPLICATE_AUTHOR),
-    "too many authors": (
-        signed(*[Signer(IdentityName(f"utility/{n}"), ADMIN.key) for n in range(9)]),
-        Code.TOO_MANY_AUTHORS,
-    ),
-    "no signature": (resigned(0), Code.WRONG_SIGNATURE_COUNT),
-    "a signature too many": (resigned(2), Code.WRONG_SIGNATURE_COUNT),
-    "a short signature": (
-        assemble(parse(signed(), DEFAULT_LIMITS).body, [bytes(63)]),
-        Code.BAD_SIGNATURE,
-    ),
-    "no operation": (sign(CHAIN, [ADMIN], [], 1_000, SALT), Code.NO_OPERATIONS),
-    "too many operations": (
-        sign(CHAIN, [ADMIN], [UPDATE] * 1_001, 1_000, SALT),
-        Code.TOO_MANY_OPERATIONS,
-    ),
-    "too large": (
-        sign(CHAIN, [ADMIN], [update("p", set_("x", b"x" * 262_144))], 1_000, SALT),
-        Code.TOO_LARGE,
-    ),
-    "a bad operation": (sign(CHAIN, [ADMIN], [create("a b")], 1_000, SALT), Code.BAD_TWIN_ID),
-}
 
 
 @pytest.mark.parametrize(("raw", "code"), BAD.values(), ids=BAD)

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.execution.chain import Chain, MemoryState
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, delete, relate, retire, set_, unrelate, update
-from tests.unit.twins.naive import naive_whole_root
+from tests.support.execution.chain import Chain, MemoryState
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, delete, relate, retire, set_, unrelate, update
+from tests.support.reference.naive import naive_whole_root
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import (

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain
-from tests.unit.ledger.wire import admit, create, delete, set_, update
+from tests.support.execution.chain import MAKER, UTILITY, Chain
+from tests.support.ledger.wire import admit, create, delete, set_, update
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code

@@ -12,13 +12,21 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from tests.unit.consortium.governed import World
-from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import START_US, UTILITY, Chain
-from tests.unit.ledger.heads import CHAIN_ID, NOW_S, ORIGIN, claim, head_of, witness_key
-from tests.unit.ledger.trees import MemoryHistory, MemoryPages
-from tests.unit.ledger.wire import create, increment, put_rule, put_sign_off, relate, set_, update
-from tests.unit.twins.pages import TwinPages
+from tests.support.consortium.governed import World
+from tests.support.consortium.liars import evidence_against
+from tests.support.execution.chain import START_US, UTILITY, Chain
+from tests.support.ledger.heads import CHAIN_ID, NOW_S, ORIGIN, claim, head_of, witness_key
+from tests.support.ledger.trees import MemoryHistory, MemoryPages
+from tests.support.ledger.wire import (
+    create,
+    increment,
+    put_rule,
+    put_sign_off,
+    relate,
+    set_,
+    update,
+)
+from tests.support.twins.pages import TwinPages
 from twinledger.consensus import EntryKind, Index, Term
 from twinledger.consensus.types import entry_hash
 from twinledger.consortium.convictions import CONVICTIONS

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.block import (
     EMPTY,
     PAYLOAD_BYTES_MAX,

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
+from tests.unit.ledger.strategies import ints, nested, scalars, texts, typed, values
 from twinledger.ledger.canonical import (
     MAX_DEPTH,
     CanonicalValue,
@@ -20,32 +21,6 @@ from twinledger.ledger.canonical import (
 )
 from twinledger.ledger.errors import Code, LedgerError
 
-ints = st.integers(-(2**63), 2**63 - 1)
-texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=8)
-scalars = (
-    st.none()
-    | st.booleans()
-    | ints
-    | st.floats(allow_nan=False, allow_infinity=False)
-    | texts
-    | st.binary(max_size=8)
-    | st.builds(Timestamp, ints)
-)
-values = st.recursive(
-    scalars,
-    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(texts, inner, max_size=4),
-    max_leaves=12,
-)
-
-
-def typed(value: Any) -> Any:
-    """The value with its types, because True == 1 == 1.0 and 0.0 == -0.0 in Python."""
-    if isinstance(value, list):
-        return [typed(item) for item in value]
-    if isinstance(value, dict):
-        return {key: typed(item) for key, item in value.items()}
-    return type(value), repr(value)
-
 
 def is_refused_or_canonical(raw: bytes) -> bool:
     """Whether bytes earn MALFORMED, or are the one encoding of what they mean."""
@@ -53,13 +28,6 @@ def is_refused_or_canonical(raw: bytes) -> bool:
         return encode(decode(raw)) == raw
     except LedgerError as error:
         return error.code is Code.MALFORMED
-
-
-def nested(levels: int) -> Any:
-    value: Any = 1
-    for _ in range(levels):
-        value = [value]
-    return value
 
 
 @pytest.mark.parametrize(

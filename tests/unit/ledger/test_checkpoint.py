@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.heads import CHAIN_ID, ORIGIN
-from tests.unit.ledger.refusals import only_refused, refused
+from tests.support.ledger.heads import CHAIN_ID, ORIGIN
+from tests.support.ledger.refusals import only_refused, refused
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import MAX_SIZE, Checkpoint, origin_of
 from twinledger.ledger.heads.note import SignedNote, encode_base64

@@ -3,8 +3,8 @@
 import pytest
 from nacl.signing import VerifyKey
 
-from tests.unit.ledger.heads import NOW_S, ORIGIN, witness_key
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.heads import NOW_S, ORIGIN, witness_key
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import (

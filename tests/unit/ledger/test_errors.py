@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.catalogue import CATALOGUE, REJECTIONS
 from twinledger.ledger.catalogue.page import render
 from twinledger.ledger.errors import Code, LedgerError, invariant, summary_of, suppress_codes

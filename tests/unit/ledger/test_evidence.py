@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.heads import NOW_S, ORIGIN, branch, claim, head_of, witness_key
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryHistory
+from tests.support.ledger.heads import NOW_S, ORIGIN, branch, claim, head_of, witness_key
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryHistory
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.evidence import (

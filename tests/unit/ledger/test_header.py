@@ -4,7 +4,7 @@ from hashlib import sha256
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import SIZE, BlockHeader, header_hash
 

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryHistory
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryHistory
 from twinledger.ledger.errors import Code
 from twinledger.ledger.trees.history_proof import (
     MAX_HASHES,

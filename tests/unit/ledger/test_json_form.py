@@ -13,7 +13,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 import twinledger.v1
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import only_refused, refused
+from tests.support.ledger.refusals import only_refused, refused
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.note import (
     ED25519,

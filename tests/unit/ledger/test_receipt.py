@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import (

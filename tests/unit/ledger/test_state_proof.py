@@ -4,8 +4,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryPages
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryPages
 from twinledger.ledger.errors import Code
 from twinledger.ledger.trees.state_proof import (
     MAX_SIZE,

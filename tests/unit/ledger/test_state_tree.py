@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryPages, naive_root, naive_state_root
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryPages, naive_root, naive_state_root
 from twinledger.ledger.errors import Code
 from twinledger.ledger.trees.state_tree import update
 from twinledger.ledger.trees.state_tree_page import (

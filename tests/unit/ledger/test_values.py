@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.test_canonical import nested, typed, values
+from tests.support.ledger.refusals import refused
+from tests.unit.ledger.strategies import nested, typed, values
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS

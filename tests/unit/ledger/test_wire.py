@@ -11,12 +11,9 @@ from itertools import islice
 import pytest
 from google.protobuf.descriptor import Descriptor
 
-from tests.lengths import only_full
-from tests.unit.execution.test_transaction import ADMIN, CHAIN, GATEWAY, SALT
-from tests.unit.ledger.mutations import STRANGE, fields_of, mutated, tag, varint
-from tests.unit.ledger.one_form import has_one_form, well_formed
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import (
+from tests.support.execution.transactions import ADMIN, CHAIN, GATEWAY, SALT
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import (
     admit,
     batch,
     create,
@@ -29,6 +26,9 @@ from tests.unit.ledger.wire import (
     set_,
     update,
 )
+from tests.support.lengths import only_full
+from tests.unit.ledger.mutations import STRANGE, fields_of, mutated, tag, varint
+from tests.unit.ledger.one_form import has_one_form, well_formed
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role

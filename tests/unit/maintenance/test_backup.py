@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, Chain
-from tests.unit.cli.conftest import Run, run  # noqa: F401 - a fixture
-from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
-from tests.unit.snapshots.test_set_certificates import certificate, rotate
+from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.storage.rotations import certificate, rotate
+from tests.support.storage.snapshots import pruned
 from twinledger.consensus import (
     EntryKind,
     HardState,

@@ -7,27 +7,29 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import NODE, TIME_US, Chain, admin_of, member, witness_key
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.snapshots.test_install import installed
-from tests.unit.storage.test_start import change_entry
-from twinledger.consensus import Configuration, EntryKind, Index, NodeId, Verdict
+from scripts.benchmark.chain import NODE, Chain
+from tests.support.ledger.refusals import refused
+from tests.support.storage.recoveries import (
+    END,
+    FORK,
+    FRESH,
+    KEYS,
+    certificate,
+    join_file,
+    opened,
+    recovery_of,
+)
+from tests.support.storage.snapshot_files import installed
+from tests.support.storage.snapshots import snapshot_of
+from tests.support.storage.writing import change_entry
+from twinledger.consensus import Configuration, EntryKind, Index, Verdict
 from twinledger.consortium.configuration import load_configuration
-from twinledger.consortium.files.join_file import JoinFile, build_join
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.nodes import NodeCertificate
-from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.opening import configuration_of, load_recovery
 from twinledger.consortium.recovery.statement import (
-    SignedStatement,
     StatedHead,
-    build_statement,
 )
-from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.errors import Code
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.recovery import (
     Survivor,
@@ -41,44 +43,6 @@ from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.record import decode_boot
-
-FORK, END = 20, 30
-FRESH = NodeId("utility-2")
-KEYS = {"witness_key": SigningKey.load(b"w" * 32), "log_key": SigningKey.load(b"l" * 32)}
-
-
-def certificate(chain: Chain, size: int, epoch: int = 0) -> bytes:
-    """The head of a size, signed by the one witness there is."""
-    height = size - 1 if epoch else max(size - 2, 0)
-    witnesses = witness_set(Consortium.decode(chain.stores.chain.consortium_at(height)))
-    root = ChainProofs(chain.stores.chain).history_root(size)
-    head = Checkpoint(origin_of(chain.genesis.chain_id, epoch), size, root)
-    key = KEYS["witness_key"] if epoch else witness_key("utility")
-    signed = cosign(key, witnesses.witnesses[0].name, head, 1_795_000_000)
-    return certify(witnesses, head, [signed]).encode()
-
-
-def join_file() -> JoinFile:
-    """A fresh node of the one member."""
-    old = member("utility")
-    (node,) = old.nodes
-    fresh = replace(
-        node,
-        node_id=FRESH,
-        certificates=(NodeCertificate(b"fresh", 2 * TIME_US),),
-        witness_key=KEYS["witness_key"].public_key,
-        log_key=KEYS["log_key"].public_key,
-    )
-    signers = {"utility/admin": admin_of("utility").key, **KEYS}
-    return JoinFile.parse(build_join(replace(old, nodes=(fresh,)), signers))
-
-
-def recovery_of(source: Survivor, *, signed: bool = True) -> RecoveryFile:
-    """A recovery that rests on this survivor alone."""
-    log_key = SigningKey.load(witness_key("utility").seed[::-1])
-    stated = SignedStatement.parse(build_statement(source.statement(), {"log_key": log_key}))
-    file = draft(source.folder.chain_id, 1, source.fork(), [stated], [join_file()])
-    return file.with_signature(admin_of("utility")) if signed else file
 
 
 @pytest.fixture(scope="module")
@@ -96,16 +60,6 @@ def lost(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def old(lost: Path, tmp_path: Path) -> Iterator[Survivor]:
     with survivor(lost, tmp_path) as source:
         yield source
-
-
-def opened(path: Path) -> Chain:
-    """A fresh folder, executed to the end of its log."""
-    chain = Chain.open(path, kept_heights=END)
-    if chain.stores.chain.applied_height is None:
-        chain.begin()
-    for index in range(chain.height + 1, chain.stores.log.last_index() + 1):
-        chain.execute(chain.stores.log.entry(Index(index)))
-    return chain
 
 
 def test_a_survivor_reports_its_height_and_its_folder_stays_as_it_was(

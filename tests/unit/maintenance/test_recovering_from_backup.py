@@ -5,22 +5,27 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain, admin_of
-from tests.unit.ledger.refusals import refused
-from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
-from tests.unit.maintenance.test_recovering import FRESH, KEYS, certificate, join_file, opened
-from tests.unit.snapshots import test_set_certificates as rotating
-from twinledger.client import Identity
+from tests.support.ledger.refusals import refused
+from tests.support.storage import rotations
+from tests.support.storage.recoveries import (
+    ADMIN,
+    FRESH,
+    KEYS,
+    certificate,
+    drafted,
+    join_file,
+    opened,
+)
+from tests.support.storage.snapshots import pruned
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.recovery.file import RecoveryFile, draft
+from twinledger.consortium.recovery.file import draft
 from twinledger.consortium.recovery.statement import SignedStatement, build_statement
 from twinledger.ledger.errors import Code
 from twinledger.maintenance.backup import write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
-from twinledger.maintenance.recovery import begin_folder, make_draft, make_statement, survivor
+from twinledger.maintenance.recovery import begin_folder, make_statement, survivor
 from twinledger.storage.chain.store import KEPT_HEIGHTS
 from twinledger.storage.snapshots.set_certificates import write_certificates
-
-ADMIN = Identity(admin_of("utility").identity, admin_of("utility").key)
 
 
 def backed_up(chain: Chain, certified: int) -> Path:
@@ -32,18 +37,14 @@ def backed_up(chain: Chain, certified: int) -> Path:
     return backup
 
 
-def drafted(backup: Path) -> RecoveryFile:
-    return make_draft(backup, [make_statement(backup, ADMIN)], [join_file()])
-
-
 def test_a_new_epoch_begins_at_the_certified_head_of_a_backup(tmp_path: Path) -> None:
     """The proof of that head leads through a change of the witnesses, and needs its certificate."""
     chain = Chain.create(tmp_path / "data")
     chain.grow(10)
-    rotating.rotate(chain)
+    rotations.rotate(chain)
     chain.grow(4)
-    chain.stores.heads.note_newest(rotating.certificate(chain, 14))
-    change, backup = rotating.certificate(chain, 12), tmp_path / "backup"
+    chain.stores.heads.note_newest(rotations.certificate(chain, 14))
+    change, backup = rotations.certificate(chain, 12), tmp_path / "backup"
     chain.close()
     write_backup(tmp_path / "data", backup)
     with refused(Code.BACKUP_INVALID, "its certificates"):

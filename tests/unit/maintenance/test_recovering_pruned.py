@@ -6,11 +6,9 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain, admin_of
-from tests.unit.ledger.refusals import refused
-from tests.unit.maintenance.test_recovering import FRESH, certificate, opened
-from tests.unit.maintenance.test_recovering_from_backup import drafted
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.snapshots.test_backing_up import backing_up, sent, taken
+from tests.support.ledger.refusals import refused
+from tests.support.storage.recoveries import FRESH, certificate, drafted, opened
+from tests.support.storage.snapshots import backing_up, sent, snapshot_of, taken
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.consortium.configuration import load_configuration
 from twinledger.ledger.errors import Code

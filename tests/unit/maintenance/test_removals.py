@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.consortium.governed import World
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.consortium.governed import World
+from tests.support.ledger.refusals import refused
 from twinledger.client import Identity
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import plan

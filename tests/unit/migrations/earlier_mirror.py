@@ -11,7 +11,7 @@ import psycopg
 from sqlalchemy import create_mock_engine
 from sqlalchemy.schema import CreateTable
 
-from tests.unit.mirror.database.story import execute
+from tests.support.mirror.story import execute
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.views import VIEWS, view_definition
 

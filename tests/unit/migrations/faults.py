@@ -17,9 +17,9 @@ import traceback
 from functools import partial
 from pathlib import Path
 
+from tests.support.mirror.story import execute, story
 from tests.unit.migrations import next_versions
 from tests.unit.migrations.next_versions import NOTE, NOTES, STEPS, SUBJECTS, Folder, Subject
-from tests.unit.mirror.database.story import execute, story
 from twinledger.files.migration import Format
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.storage.disk.failure import StorageFailure

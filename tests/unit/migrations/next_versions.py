@@ -13,8 +13,8 @@ from typing import Any
 import plyvel
 import psycopg
 
-from tests.unit.execution.chain import two_members
-from tests.unit.mirror.database.story import content, execute, opened, story
+from tests.support.execution.chain import two_members
+from tests.support.mirror.story import content, execute, opened, story
 from twinledger.connectors import Reading
 from twinledger.connectors import store as outbox
 from twinledger.consensus import NodeId

@@ -10,7 +10,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.postgres import PASSWORD, postgres  # noqa: F401 - a fixture
+from tests.support.mirror.story import execute, opened, refused, story
+from tests.support.servers.postgres import PASSWORD, postgres  # noqa: F401 - a fixture
 from tests.unit.migrations.earlier_mirror import ask, downgrade
 from tests.unit.migrations.next_versions import (
     NOTE,
@@ -22,7 +23,6 @@ from tests.unit.migrations.next_versions import (
     Outbox,
     Subject,
 )
-from tests.unit.mirror.database.story import execute, opened, refused, story
 from twinledger.connectors import read_status
 from twinledger.devnet.process import child_environment
 from twinledger.files.migration import Migration

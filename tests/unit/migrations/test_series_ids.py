@@ -10,9 +10,9 @@ from contextlib import closing
 import psycopg
 import pytest
 
-from tests.postgres import PASSWORD, database_url, postgres  # noqa: F401 - fixtures
+from tests.support.mirror.story import execute, opened, refused, story
+from tests.support.servers.postgres import PASSWORD, database_url, postgres  # noqa: F401 - fixtures
 from tests.unit.migrations.earlier_mirror import ask, downgrade
-from tests.unit.mirror.database.story import execute, opened, refused, story
 from twinledger.devnet.process import child_environment
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check
@@ -22,7 +22,7 @@ from twinledger.mirror.database.migrations import FORMAT, v7_series_ids
 SAMPLES = "SELECT * FROM samples ORDER BY twin_id, series, time_us, version, position"
 KILLED_WHILE_COPYING = """
 import logging, os, signal, sys
-from tests.unit.mirror.database.story import opened
+from tests.support.mirror.story import opened
 from twinledger.mirror.database.migrations import v7_series_ids
 from twinledger.files import migration
 v7_series_ids.ROWS_IN_A_STATEMENT, migration._LOG_EVERY_PERCENT = 1, 0

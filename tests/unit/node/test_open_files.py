@@ -4,7 +4,7 @@ import resource
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.node.configuration import ConnectionsSection
 from twinledger.node.open_files import shares_of, when_files_open

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.storing import DEAD_NODES
 from twinledger.ledger.canonical import encode

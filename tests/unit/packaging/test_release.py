@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lengths import endurance
+from tests.support.lengths import endurance
 
 ROOT = Path(__file__).resolve().parents[3]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 import twinledger
-from tests.unit.proofs.cases import Case, cases
+from tests.support.proofs.cases import Case, cases
 
 ROOT = Path(__file__).resolve().parents[3]
 PARTS = {

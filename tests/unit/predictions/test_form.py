@@ -5,8 +5,8 @@ from contextlib import suppress
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.predictions.samples import anomaly, forecast
+from tests.support.ledger.refusals import refused
+from tests.support.twins.predictions import anomaly, forecast
 from twinledger.ledger.canonical import INT_MAX, Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.predictions.form import POINTS_MAX, Prediction, PredictionInput, digest_of

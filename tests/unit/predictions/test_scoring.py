@@ -5,7 +5,7 @@ from dataclasses import astuple
 
 import pytest
 
-from tests.unit.predictions.samples import anomaly, forecast
+from tests.support.twins.predictions import anomaly, forecast
 from twinledger.predictions.scoring import (
     ForecastScore,
     Recorded,

@@ -9,11 +9,11 @@ import sys
 from dataclasses import replace
 from typing import Any
 
-from tests.unit.execution.chain import UTILITY
-from tests.unit.execution.ruling import MODEL, adopted, definition
-from tests.unit.ledger.wire import create, set_, update
-from tests.unit.proofs.cases import PUMP, cases, everything, recovered_world, world
-from tests.unit.proofs.world import World
+from tests.support.execution.chain import UTILITY
+from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.ledger.wire import create, set_, update
+from tests.support.proofs.cases import PUMP, cases, everything, recovered_world, world
+from tests.support.proofs.world import World
 from twinledger.client.operations import put_content
 from twinledger.consensus import Configuration
 from twinledger.consortium.configuration import CONFIGURATION_KEY

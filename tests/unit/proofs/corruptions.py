@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 from copy import deepcopy
 from typing import Any
 
-from tests.unit.proofs.cases import Case, cases, world
-from tests.unit.proofs.world import World
+from tests.support.proofs.cases import Case, cases, world
+from tests.support.proofs.world import World
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.proofs.bundle import FIRST_LINE

@@ -6,10 +6,10 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.lengths import by_length
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, set_, update
-from tests.unit.proofs.world import World
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, set_, update
+from tests.support.lengths import by_length
+from tests.support.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.histories import history_claim

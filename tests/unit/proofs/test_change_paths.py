@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_corruption import reference_verdict, verdict
-from tests.unit.proofs.world import NAMES, Book, World
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.verdicts import reference_verdict, verdict
+from tests.support.proofs.world import NAMES, Book, World
 from twinledger.consortium.rules import Rules, default_quorum
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.errors import Code

@@ -1,27 +1,23 @@
 """No corrupted bundle verifies, each is refused by name, and the reference verifier agrees."""
 
-import importlib.util
 import json
 import random
 from base64 import b64decode
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
-from types import ModuleType
 
 import pytest
 
-from tests.lengths import endurance
+from tests.support.lengths import endurance
+from tests.support.proofs.cases import Case, cases
+from tests.support.proofs.verdicts import PAGE, REFERENCE, both, reference_verdict, verdict
+from tests.support.proofs.world import World
 from tests.unit.proofs.bundles import text
-from tests.unit.proofs.cases import Case, cases
 from tests.unit.proofs.corruptions import CLASSES
-from tests.unit.proofs.world import World
-from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import (
     AbsentClaim,
     BlockClaim,
@@ -35,11 +31,9 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
 )
 from twinledger.proofs.traces import verify_trace
-from twinledger.proofs.verify import verify
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "verify.py"
 NAMES = {
     "PROOF_MALFORMED",
     "PROOF_SURPLUS",
@@ -58,40 +52,6 @@ NAMES = {
     "CERTIFICATE_INVALID",
     "QUORUM_MISSING",
 }
-
-
-def reference() -> ModuleType:
-    spec = importlib.util.spec_from_file_location("reference_verifier", PAGE)
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
-REFERENCE = reference()
-
-
-def verdict(raw: bytes, chain_id: bytes | None, trusted: TrustState | None) -> str:
-    try:
-        verify(raw, chain_id, trusted)
-    except LedgerError as error:
-        return str(error.code)
-    return "PROVEN"
-
-
-def reference_verdict(raw: bytes, chain_id: bytes | None, head: bytes | None) -> str:
-    try:
-        trusted = None if head is None else REFERENCE.trusted_head(head)
-        REFERENCE.verify(raw, chain_id, trusted)
-    except REFERENCE.Refused as refused:
-        return str(refused)
-    return "PROVEN"
-
-
-def both(case: Case, raw: bytes) -> tuple[str, str]:
-    ours = verdict(raw, case.chain_id, case.trusted)
-    return ours, reference_verdict(raw, case.chain_id, case.head)
 
 
 @pytest.mark.parametrize("case", cases(), ids=lambda case: case.name)

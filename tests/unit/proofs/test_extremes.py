@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from tests.lengths import endurance
-from tests.unit.ledger.trees import MemoryHistory
-from tests.unit.proofs.cases import cases, world
+from tests.support.ledger.trees import MemoryHistory
+from tests.support.lengths import endurance
+from tests.support.proofs.cases import cases, world
+from tests.support.proofs.verdicts import REFERENCE, both
 from tests.unit.proofs.corruptions import slots, taken, written
-from tests.unit.proofs.test_corruption import REFERENCE, both
 from twinledger.ledger import canonical
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint

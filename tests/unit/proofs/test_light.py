@@ -1,16 +1,14 @@
 """Following the ledger from head to head: forward only, and along one history only."""
 
 from collections.abc import Callable
-from copy import deepcopy
 from dataclasses import replace
-from functools import cache
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, set_, update
-from tests.unit.proofs.cases import recovered_world, until_the_second_change
-from tests.unit.proofs.world import World
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.cases import recovered_world
+from tests.support.proofs.histories import grown, head, other_since
+from tests.support.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle, HeadAnchor, encode_claim
@@ -20,40 +18,12 @@ from twinledger.proofs.light_client import check_bare_claim, follow
 TANK = TwinId("tank-1")
 
 
-@cache
-def grown() -> World:
-    """Ten blocks; heights 2 and 6 changed the witnesses."""
-    world = until_the_second_change()
-    for level in range(3):
-        world.append(world.sign(update("tank-1", set_("level", float(level)))))
-    return world
-
-
-def head(world: World, size: int = 0, *, since: int = 0, without: tuple[str, ...] = ()) -> bytes:
-    """What a node answers whose newest certified head has a size, asked from another one."""
-    builder = world.builder(size or None, without=without)
-    return builder.bundle(builder.head_claim(), since)
-
-
 def trust_at(world: World, size: int = 0) -> TrustState:
     return follow(head(world, size), world.genesis.chain_id, None)
 
 
 def follows(world: World, raw: bytes, known: TrustState | None) -> TrustState:
     return follow(raw, world.genesis.chain_id, known)
-
-
-def other_since(size: int, blocks: int) -> World:
-    """The same witnesses sign another history that leaves the one of `grown` at a size."""
-    world = deepcopy(grown())
-    del world.blocks[size:], world.states[size:]
-    world.history = type(world.history)()
-    for block in world.blocks:
-        world.history.append(block.header_bytes)
-    world.state.leaves, world.newest = dict(world.states[-1]), world.blocks[-1]
-    for number in range(blocks):
-        world.append(world.sign(create(f"forged-{number}")))
-    return world
 
 
 def begun_at(raw: bytes, known: TrustState) -> bytes:

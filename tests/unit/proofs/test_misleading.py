@@ -4,25 +4,21 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, increment, set_, update
-from tests.unit.proofs.cases import PUMP, everything, transaction_id, world
-from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
-from tests.unit.proofs.world import World
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, increment, set_, update
+from tests.support.proofs.cases import PUMP, claim_of, everything, spoilt, transaction_id, world
+from tests.support.proofs.verdicts import REFERENCE, reference_verdict, verdict
+from tests.support.proofs.world import World
 from twinledger.client.reading.proven_records import transactions_of
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import assemble
-from twinledger.ledger.wire import read_message
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.histories import BlockTrees, outcome_claim, transaction_claim
+from twinledger.proofs.building.histories import transaction_claim
 from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
-from twinledger.proofs.claims import Claim, TransactionClaim
+from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
 from twinledger.twins.state_kinds import TABLE, StateLeafKind
 from twinledger.twins.totals import TOTALS
-from twinledger.v1.transaction_pb2 import SignedTransaction
 
 CHAIN_ID = world().genesis.chain_id
 LONG = "a" * 60
@@ -36,19 +32,6 @@ def verdicts(ledger: World, claim: Claim) -> tuple[str, str]:
 
 def sentences(claim: Claim) -> str:
     return " ".join(verify(world().builder().bundle(claim), CHAIN_ID).sentences)
-
-
-def claim_of(builder: Builder, height: int, index: int) -> TransactionClaim:
-    """The claim that somebody would make of any transaction of a block."""
-    outcome = BlockTrees(builder, height).outcome(index)
-    return outcome_claim(builder, height, outcome)
-
-
-def spoilt(raw: bytes) -> list[bytes]:
-    """What a hostile leader puts beside a transaction: the same body, and yet not it."""
-    signed = read_message(SignedTransaction, raw)
-    body_twice = assemble(signed.body, []) + raw
-    return [assemble(signed.body, [bytes(64)]), body_twice]
 
 
 @pytest.mark.parametrize("kind", [0, 1], ids=["a wrong signature", "a doubled body"])

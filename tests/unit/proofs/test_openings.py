@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from tests.unit.execution.chain import MAKER, UTILITY
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, set_
-from tests.unit.node.services.test_proving import Ledger
-from tests.unit.proofs.test_corruption import reference, reference_verdict, verdict
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, set_
+from tests.support.proofs.stored_ledger import Ledger
+from tests.support.proofs.verdicts import reference, reference_verdict, verdict
 from twinledger.cli.verify import verify as verify_command
 from twinledger.client import proofs
 from twinledger.client.operations import erase_content, put_content

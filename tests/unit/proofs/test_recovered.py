@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import set_, update
-from tests.unit.proofs.cases import (
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import set_, update
+from tests.support.proofs.cases import (
     TANK,
     recovered_world,
     transaction_id,
     until_the_second_change,
     world,
 )
-from tests.unit.proofs.test_corruption import reference_verdict, verdict
-from tests.unit.proofs.world import World
+from tests.support.proofs.verdicts import reference_verdict, verdict
+from tests.support.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.proofs.building.histories import transaction_claim
 from twinledger.proofs.bundle import Bundle, HeadAnchor, RecoveryProof

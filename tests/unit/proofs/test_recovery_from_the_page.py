@@ -9,7 +9,7 @@ from typing import Any
 
 from nacl.signing import VerifyKey
 
-from tests.unit.proofs.test_corruption import REFERENCE
+from tests.support.proofs.verdicts import REFERENCE
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "bundles.json"
 CASE: dict[str, Any] = json.loads(PAGE.read_text())["recovery"]

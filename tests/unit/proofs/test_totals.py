@@ -6,10 +6,10 @@ from functools import cache
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import batch, create, record
-from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
-from tests.unit.proofs.world import World
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import batch, create, record
+from tests.support.proofs.verdicts import REFERENCE, reference_verdict, verdict
+from tests.support.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from tests.unit.execution.chain import MAKER
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.services.test_proving import Ledger
-from tests.unit.proofs.test_corruption import REFERENCE
+from tests.support.execution.chain import MAKER
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.stored_ledger import Ledger
+from tests.support.proofs.verdicts import REFERENCE
 from twinledger.cli.verify import verify as verify_command
 from twinledger.client import operations as op
 from twinledger.client import proofs

@@ -9,12 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryHistory
-from tests.unit.ledger.wire import create, set_, update
-from tests.unit.proofs.cases import PUMP, Case, cases, transaction_id, world
-from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict
-from tests.unit.proofs.world import World, witness_key
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryHistory
+from tests.support.ledger.wire import create, set_, update
+from tests.support.proofs.cases import PUMP, Case, cases, transaction_id, world
+from tests.support.proofs.histories import head_proof
+from tests.support.proofs.verdicts import REFERENCE, reference_verdict
+from tests.support.proofs.world import World, witness_key
 from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
@@ -101,11 +102,6 @@ def ending_at_a_new_key() -> World:
     chain.append()
     chain.change_witness_key("maker")
     return chain
-
-
-def head_proof(chain: World, trusted_size: int = 0) -> bytes:
-    builder = chain.builder()
-    return builder.bundle(builder.head_claim(), trusted_size)
 
 
 def test_proving_the_trusted_head_again_does_not_forget_who_certified_it():

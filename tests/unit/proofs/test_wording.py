@@ -9,16 +9,15 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from tests.unit.client.test_operation_json import EVERY_KIND
-from tests.unit.consortium.governed import join_with
-from tests.unit.execution.chain import UTILITY, member, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, delete, increment, relate, set_, update
-from tests.unit.proofs.cases import PUMP, cases, world
-from tests.unit.proofs.test_misleading import claim_of, spoilt
-from tests.unit.proofs.test_verify import head_proof
-from tests.unit.proofs.world import World
-from tests.unit.twins import content
+from tests.support.consortium.governed import join_with
+from tests.support.execution.chain import UTILITY, member, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, delete, increment, relate, set_, update
+from tests.support.proofs.cases import DAY, PUMP, cases, claim_of, spoilt, world
+from tests.support.proofs.histories import head_proof
+from tests.support.proofs.world import World
+from tests.support.twins import content
+from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.client import Twin, operations
 from twinledger.consortium.governance.changes import AdmitMember
 from twinledger.consortium.governance.plan import ground_of
@@ -43,7 +42,6 @@ from twinledger.twins.reading import relationships
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
-DAY = "22 November 2026"
 NOW = f"{DAY} at 00:00:00 UTC"
 SIGNED = "4 of the 4 companies signed this ledger state."
 CASES = {case.name: case for case in cases()}

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
-from tests.unit.execution.twin_traffic import (
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
+from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
     ContentTraffic,
@@ -18,7 +18,7 @@ from tests.unit.execution.twin_traffic import (
     TwinTraffic,
     populated,
 )
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import operations as op
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import TwinUpdate

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.rule_text.test_round_trip import rule
-from tests.unit.twins.models import build
+from tests.support.twins import build
+from tests.unit.rule_text.strategies import rule
 from twinledger.ledger.canonical import Timestamp
 from twinledger.rule_text import Checked, InvalidRule, check_rule, models_named, parse_rule
 from twinledger.twins.rules.evaluating import Meter, evaluate

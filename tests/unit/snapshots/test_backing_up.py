@@ -7,40 +7,18 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.snapshots.test_set_certificates import certificate, of_changes, rotate
+from tests.support.storage.rotations import certificate, of_changes, rotate
+from tests.support.storage.snapshots import backing_up, pruned, sent, snapshot_of, taken
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import BackupReceiver
-from twinledger.node.snapshots.backup import MAX_BACKUPS, BackupSender
+from twinledger.node.snapshots.backup import MAX_BACKUPS
 from twinledger.storage.snapshots.format import CHUNK_BYTES, raft_snapshot
 from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
-
-
-def backing_up(chain: Chain) -> BackupSender:
-    folder = chain.folder
-    return BackupSender(chain.stores, folder.snapshots, folder.genesis)
-
-
-def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:
-    async def run() -> list[BackupResponse]:
-        return [part async for part in source.parts(request)]
-
-    return asyncio.run(run())
-
-
-def taken(chain: Chain, out: Path) -> int:
-    folder = BackupFolder(out)
-    receiver = BackupReceiver(folder, chain.genesis.chain_id)
-    for part in sent(backing_up(chain), receiver.request):
-        receiver.store(part)
-    assert receiver.height is not None
-    return receiver.height
 
 
 def files_of(path: Path) -> dict[str, bytes]:

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.test_install import installed
+from tests.support.ledger.refusals import refused
+from tests.support.storage.snapshot_files import installed
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.errors import Code, LedgerError

@@ -3,9 +3,8 @@
 from pathlib import Path
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.execution.ruling import MODEL, adopt, fired
-from tests.unit.snapshots.conftest import joined_by_snapshot
-from tests.unit.snapshots.test_every_kind import Logged
+from tests.support.execution.ruling import MODEL, adopt, fired
+from tests.support.storage.snapshots import Logged, joined_by_snapshot
 from twinledger.client import operations as op
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.folder.data_folder import DataFolder

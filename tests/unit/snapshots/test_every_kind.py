@@ -5,14 +5,13 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.execution import chain as memory
-from tests.unit.execution.fuzzing import execute
-from tests.unit.execution.ruling import MODEL, adopt, fired
-from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
-from tests.unit.ledger.wire import create, set_
-from tests.unit.snapshots.conftest import joined_by_snapshot
+from tests.support.execution import chain as memory
+from tests.support.execution.fuzzing import execute
+from tests.support.execution.ruling import MODEL, adopt, fired
+from tests.support.execution.twin_traffic import mixed_blocks, populated
+from tests.support.ledger.wire import create, set_
+from tests.support.storage.snapshots import Logged, joined_by_snapshot
 from twinledger.consensus import EntryKind
-from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code
 from twinledger.ledger.receipt import EventKind
 from twinledger.maintenance.auditing.audit import audit_folder
@@ -21,22 +20,6 @@ from twinledger.twins.state_kinds import TABLE, kind_of
 
 NOT_OF_TWINS = (b"config", b"protocol", b"recovery", b"evidence", b"endorse", b"own", b"dead")
 """The kinds that only changes of the consortium write."""
-
-
-class Logged(memory.Chain):
-    """A chain in memory that remembers its payloads and headers."""
-
-    def __init__(self) -> None:
-        super().__init__(MIXED_LIMITS)
-        self.entries: list[tuple[EntryKind, bytes]] = []
-        self.blocks: list[Execution] = []
-
-    def execute(
-        self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
-    ) -> Execution:
-        self.entries.append((kind, payload))
-        self.blocks.append(super().execute(payload, term, kind))
-        return self.blocks[-1]
 
 
 def tallies(chain: Chain) -> list[tuple[bytes, bytes]]:

@@ -9,10 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.test_files import PAIRS
-from tests.unit.snapshots.test_install import MANIFEST, written
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.support.storage.snapshot_files import MANIFEST, PAIRS, written
 from twinledger.consensus import Configuration, NodeId, SnapshotToInstall
 from twinledger.ledger.errors import Code
 from twinledger.node.snapshots import fetching as snapshot_fetching

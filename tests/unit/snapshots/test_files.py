@@ -5,13 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.test_install import MANIFEST, written
+from tests.support.ledger.refusals import refused
+from tests.support.storage.snapshot_files import MANIFEST, PAIRS, written
 from twinledger.ledger.errors import Code
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest
-
-PAIRS = [(b"h%03d" % n, bytes([n]) * (CHUNK_BYTES // 2)) for n in range(6)]
+from twinledger.storage.snapshots.format import Manifest
 
 
 def made(folder: SnapshotFolder, height: int) -> SnapshotFiles:

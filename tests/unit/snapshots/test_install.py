@@ -1,7 +1,7 @@
 """A snapshot is installed as a chain, or refused if any part does not follow from its head."""
 
 import tracemalloc
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.twins.models.build import model, relationship
+from tests.support.ledger.refusals import refused
+from tests.support.storage.snapshot_files import MANIFEST, Records, flip, installed, remade, written
+from tests.support.storage.snapshots import snapshot_of
+from tests.support.twins.build import model, relationship
 from twinledger.client import operations as op
 from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
@@ -26,7 +27,6 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.records import (
     UpdateLocation,
     block_updates_key,
@@ -35,28 +35,19 @@ from twinledger.storage.chain.records import (
     header_key,
     receipts_key,
 )
-from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.content import remembered
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import (
     CHUNK_BYTES,
-    Manifest,
     Pair,
     encode_chunks,
     kind_of,
     read_chunks,
 )
-from twinledger.storage.snapshots.install import _batches, install_chain
+from twinledger.storage.snapshots.install import _batches
 from twinledger.v1.operation_pb2 import Operation
-
-Records = dict[bytes, bytes]
-
-
-def installed(path: Path, files: SnapshotFiles, grown: Chain) -> ChainStore:
-    install_chain(path, files, grown.stores.chain.header_bytes(0), NoBodies(), check_room=None)
-    return ChainStore.open(path, grown.stores.log)
 
 
 def test_the_installed_chain_proves_the_same_as_the_original(
@@ -248,13 +239,6 @@ def test_chunks_that_are_cut_otherwise_are_refused() -> None:
             list(read_chunks(chunks))
 
 
-def written(folder: SnapshotFolder, pairs: Iterable[Pair], manifest: Manifest) -> SnapshotFiles:
-    """Writes a snapshot of arbitrary records."""
-    making = folder.start_writing()
-    making.write(pairs)
-    return making.finish(manifest)
-
-
 def test_however_large_records_are_little_is_held_at_once() -> None:
     """A full block of updates makes a record of megabytes, and a snapshot has thousands."""
     drawn = 0
@@ -268,25 +252,6 @@ def test_however_large_records_are_little_is_held_at_once() -> None:
     for count, batch in enumerate(_batches(records()), 1):
         assert len(batch) == 2
         assert drawn == 2 * count
-
-
-MANIFEST = Manifest(bytes(32), 1, 1, bytes(32), bytes(32), b"", b"", ())
-
-
-def remade(taken: SnapshotFiles, folder: Path, change: Callable[[Records], None]) -> SnapshotFiles:
-    """Returns the snapshot as a liar would remake it, with changed records and matching hashes."""
-    records = dict(taken.pairs())
-    change(records)
-    return written(SnapshotFolder(folder / "snapshots"), sorted(records.items()), taken.manifest)
-
-
-def flip(key: bytes, offset: int = -1) -> Callable[[Records], None]:
-    def change(records: Records) -> None:
-        value = bytearray(records[key])
-        value[offset] ^= 1
-        records[key] = bytes(value)
-
-    return change
 
 
 def drop(key: bytes) -> Callable[[Records], None]:

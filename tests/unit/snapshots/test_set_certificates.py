@@ -6,23 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import Chain, witness_key
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.conftest import joined_by_snapshot, snapshot_of
-from twinledger.consortium.members import Consortium
+from scripts.benchmark.chain import Chain
+from tests.support.ledger.refusals import refused
+from tests.support.storage.rotations import CHANGES, certificate, of_changes, rotate
+from tests.support.storage.snapshots import joined_by_snapshot, snapshot_of
 from twinledger.consortium.storing import find_endorsement
-from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import TwinId
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
-from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.set_changes import set_changes
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.snapshots.files import SnapshotFiles
@@ -34,30 +29,7 @@ from twinledger.storage.snapshots.set_certificates import (
 )
 from twinledger.storage.snapshots.switch import prepare_switch
 
-CHANGES = (11, 25)
 HEIGHT = 40
-
-
-def rotate(chain: Chain) -> None:
-    """Appends a block in which the only member gives its node a new witness key."""
-    done = chain.change_witness_key(key_after(chain.height + 1))
-    assert b"COMMITTED" in done.receipts[0]
-
-
-def key_after(height: int) -> SigningKey:
-    """Returns the witness key that is in force after a block."""
-    changed = [each for each in CHANGES if each <= height]
-    return SigningKey.load(bytes([changed[-1]]) * 32) if changed else witness_key("utility")
-
-
-def certificate(chain: Chain, size: int) -> bytes:
-    """Returns the head of a size, signed by the witness from before its newest block."""
-    leaf = chain.stores.chain.consortium_at(max(size - 2, 0))
-    witnesses = witness_set(Consortium.decode(leaf))
-    root = ChainProofs(chain.stores.chain).history_root(size)
-    head = Checkpoint(origin_of(chain.genesis.chain_id), size, root)
-    signed = cosign(key_after(size - 2), witnesses.witnesses[0].name, head, 1_795_000_000)
-    return certify(witnesses, head, [signed]).encode()
 
 
 @pytest.fixture(scope="module")
@@ -79,10 +51,6 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Chain]:
 @pytest.fixture
 def snapshot(old: Chain) -> SnapshotFiles:
     return snapshot_of(old)
-
-
-def of_changes(chain: Chain) -> list[bytes]:
-    return [raw for _, raw in chain.stores.heads.changes()]
 
 
 def bundle(stores: Stores, chain: Chain, raw: bytes) -> bytes:

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, Chain
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.snapshots.test_install import installed
+from tests.support.storage.snapshot_files import installed
+from tests.support.storage.snapshots import snapshot_of
 from twinledger.storage.snapshots import format as snapshot_format
 from twinledger.storage.snapshots.files import SnapshotFiles
 

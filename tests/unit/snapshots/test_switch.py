@@ -11,9 +11,9 @@ import plyvel
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
-from tests.unit.snapshots.test_install import flip, remade
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.support.storage.snapshot_files import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots.fetching import SnapshotFetcher

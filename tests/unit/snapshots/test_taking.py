@@ -13,9 +13,9 @@ from typing import Any, cast
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.reading import a_caller, new_readers
-from tests.unit.snapshots.test_backing_up import backing_up
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.reading import a_caller, new_readers
+from tests.support.storage.snapshots import backing_up
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.execution.chain import UTILITY, two_members
-from tests.unit.storage.executing import execution
-from tests.unit.storage.power import flip_bit
+from tests.support.execution.chain import UTILITY, two_members
+from tests.support.storage.executing import execution
+from tests.support.storage.power import flip_bit
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import CONSORTIUM_KEY

@@ -7,7 +7,7 @@ from pathlib import Path
 import plyvel
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REPLACE_NODE, FailureExit, StorageFailure

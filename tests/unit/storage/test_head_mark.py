@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.execution.chain import two_members
-from tests.unit.ledger.refusals import refused
-from tests.unit.storage.power import flip_bit
-from tests.unit.storage.writing import append, create_log, open_log, persist
+from tests.support.execution.chain import two_members
+from tests.support.ledger.refusals import refused
+from tests.support.storage.power import flip_bit
+from tests.support.storage.writing import append, create_log, open_log, persist
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.folder.data_folder import DataFolder

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.lengths import seeds
-from tests.unit.storage.executing import Node
+from tests.support.lengths import seeds
+from tests.support.storage.executing import Node
 from twinledger.consensus import Index
 
 WRITER = """
 import sys
 from pathlib import Path
-from tests.unit.storage.executing import Node
-from tests.unit.storage.writing import append, chain, persist
+from tests.support.storage.executing import Node
+from tests.support.storage.writing import append, chain, persist
 
 node = Node(Path(sys.argv[1]))
 for height in range(1 + (node.chain.applied_height or 0), node.log.last_index() + 1):

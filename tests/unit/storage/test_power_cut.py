@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.storage.power import PowerSupply, newest, shorten
+from tests.support.storage.writing import append, chain, create_log, open_log, persist, vote
 from tests.unit.storage.dirty_pages import unsynced_pages
-from tests.unit.storage.power import PowerSupply, newest, shorten
-from tests.unit.storage.writing import append, chain, create_log, open_log, persist, vote
 from twinledger.consensus import Entry, Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.log import marker as marker_module

@@ -4,16 +4,15 @@ import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import plyvel
 import pytest
 
 from scripts.benchmark.chain import Chain
+from tests.support.storage.writing import change_entry
 from twinledger.consensus import EntryKind, Index, Persist, Term, make_entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.chain import holes
 from twinledger.storage.disk.database import View
-from twinledger.storage.log.records import entry_key
 
 Pair = tuple[bytes, bytes]
 
@@ -102,11 +101,3 @@ def test_the_newest_executed_entry_is_checked(data: Path) -> None:
     change_entry(data, 30)
     with pytest.raises(LedgerError, match="index 30 does not match its hash"):
         Chain.open(data)
-
-
-def change_entry(data: Path, index: int) -> None:
-    """Change the last byte of an entry, in a way that LevelDB's checksums do not tell."""
-    database = plyvel.DB(str(data / "log"))
-    record = database.get(entry_key(index))
-    database.put(entry_key(index), record[:-1] + bytes([record[-1] ^ 1]))
-    database.close()

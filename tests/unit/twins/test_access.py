@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.ledger.wire import admit, create, relate, retire, set_, unrelate, update
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.ledger.wire import admit, create, relate, retire, set_, unrelate, update
 from twinledger.ledger.roles import Role
 from twinledger.v1.operation_pb2 import Operation
 

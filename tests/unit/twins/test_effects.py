@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import CanonicalValue, decode, encode
 from twinledger.ledger.errors import Code

@@ -2,7 +2,7 @@
 
 from google.protobuf.descriptor import Descriptor
 
-from tests.unit.client.test_operation_json import EVERY_KIND
+from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.client.operations import set_property
 from twinledger.client.sending.disclosure import PlainValues
 from twinledger.ledger.errors import Code, LedgerError

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import START_US, UTILITY, Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, relate, retire, set_, update
-from tests.unit.twins.content import properties
+from tests.support.execution.chain import START_US, UTILITY, Chain
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, relate, retire, set_, update
+from tests.support.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId

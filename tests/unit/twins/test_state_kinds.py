@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, create, put_rule, set_, update
-from tests.unit.node.services.test_proving import DEVICE, Ledger
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import admit, create, put_rule, set_, update
+from tests.support.proofs.stored_ledger import DEVICE, Ledger
 from twinledger.client import proofs as ask
 from twinledger.client.operations import send_command
 from twinledger.consensus import Index, Term

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.execution.chain import Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, relate, set_, update
-from tests.unit.twins.naive import naive_leaves, naive_twin_root
-from tests.unit.twins.pages import TwinPages
+from tests.support.execution.chain import Chain
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, relate, set_, update
+from tests.support.reference.naive import naive_leaves, naive_twin_root
+from tests.support.twins.pages import TwinPages
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import Section, TwinId

@@ -2,8 +2,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.connectors.outbox.plant import Plant
-from tests.integration.single_node import SingleNode
+from tests.support.nodes.device_plant import Plant
+from tests.support.nodes.single_node import SingleNode
 
 
 @pytest.fixture(scope="package")

@@ -5,9 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.integration.connectors.outbox.plant import START_US, rejected_since, values
-from tests.integration.connectors.outbox.test_crashes import AFTER_SENDING, crashes
-from tests.integration.connectors.outbox.test_sending import flow
+from tests.integration.connectors.outbox.crashing import AFTER_SENDING, crashes
+from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
 from twinledger.client import Code, Identity, Ledger, Permission, Rejected, Role
 from twinledger.connectors import Answer, Kind, Reading, delivery, screening, turns
 

@@ -5,30 +5,20 @@ import itertools
 import signal
 import subprocess
 import sys
-from contextlib import suppress
 from functools import partialmethod
 from pathlib import Path
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
 
 from tests.integration.connectors.outbox import dying_connector
-from tests.integration.connectors.outbox.dying_connector import dying_at, relay
-from tests.integration.connectors.outbox.plant import START_US, Plant, values
-from tests.integration.single_node import SingleNode
+from tests.integration.connectors.outbox.crashing import AFTER_SENDING, BEFORE_SENDING, crashes
+from tests.integration.connectors.outbox.dying_connector import relay
+from tests.support.nodes.device_plant import START_US, Plant, values
+from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Ledger, LedgerError, OutcomeUnknown, Role
 from twinledger.client.twins import Twins
 from twinledger.connectors import Reading, read_rejections, read_status
-
-BEFORE_SENDING, AFTER_SENDING = 4, 5
-"""Points of `dying_at`: the transaction is on disk; the ledger has it, and the disk cannot tell."""
-
-
-async def crashes(plant: Plant, folder: Path, twin: str, point: int) -> bool:
-    die = Mock(side_effect=LedgerError(Code.OUTBOX_INVALID, "the test has stopped it"))
-    with dying_at(point, die), suppress(LedgerError):
-        await relay(plant.outbox(folder), twin, with_stray=False)
-    return bool(die.called)
 
 
 def test_an_outbox_that_stops_at_any_step_records_each_sample_once(plant, tmp_path):
@@ -138,7 +128,7 @@ def test_what_expired_while_connector_and_node_were_down_is_recorded_once(
         async with plant.connect() as ledger:
             return await values(ledger, twin)
 
-    with patch("tests.integration.single_node.CERTIFICATE_VALIDITY_US", 10**6):
+    with patch("tests.support.nodes.single_node.CERTIFICATE_VALIDITY_US", 10**6):
         node = SingleNode(tmp_path)
     with node:
         plant = Plant(node)

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.connectors.outbox.plant import values
-from tests.integration.pages import DOCS, PROGRAM, blocks_of
-from tests.integration.single_node import free_address
+from tests.support.cli.pages import DOCS, PROGRAM, blocks_of
+from tests.support.nodes.device_plant import values
+from tests.support.nodes.single_node import free_address
 from twinledger.client import Cursor, Ledger
 from twinledger.connectors import read_status
 

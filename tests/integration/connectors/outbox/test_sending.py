@@ -4,7 +4,7 @@ import asyncio
 import time
 from unittest.mock import Mock
 
-from tests.integration.connectors.outbox.plant import START_US, rejected_since, values
+from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
 from twinledger.client import Code, Ledger, Permission
 from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
 
@@ -14,10 +14,6 @@ PUMP = {
     "@type": "Interface",
     "contents": [{"@type": "Telemetry", "name": "flow", "schema": "double"}],
 }
-
-
-def flow(twin: str, numbers) -> list[Reading]:
-    return [Reading(twin, "flow", START_US + each, each) for each in numbers]
 
 
 def test_samples_keep_their_order_when_the_clock_jumps_back_and_repeats_are_dropped(

@@ -6,7 +6,7 @@ from typing import Any
 
 import requests
 
-from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
+from tests.support.mirror.rig import DAY_US, Rig, restricted
 from twinledger.client import operations as op
 
 PUMP = "dtmi:utility:Pump;1"

@@ -8,7 +8,7 @@ from aas_test_engines import api, config, http
 from aas_test_engines.result import AasTestResult, Level
 
 from tests.integration.mirror.aas.plant import Plant
-from tests.integration.pages import DOCS
+from tests.support.cli.pages import DOCS
 from twinledger.mirror.aas.routes import PROFILES
 
 CASES = Path(__file__).with_name("engine_cases.txt")

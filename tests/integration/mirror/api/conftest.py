@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.mirror.api.rig import Rig, rig_in
-from tests.postgres import empty_database
+from tests.support.mirror.rig import Rig, rig_in
+from tests.support.servers.postgres import empty_database
 
 
 @pytest.fixture(

@@ -7,10 +7,10 @@ import pytest
 import requests
 from sqlalchemy import select
 
-from tests.integration.content.test_secrecy import on_disk
-from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
-from tests.unit.ledger.refusals import refused
-from tests.user import until
+from tests.support.cli.user import until
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.rig import DAY_US, Rig, restricted
+from tests.support.storage.disks import on_disk
 from twinledger.client import operations as op
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.errors import Code, LedgerError

@@ -9,9 +9,9 @@ from typing import Any
 import jsonschema_rs
 import pytest
 
-from tests.integration.mirror.api.rig import DAY_US, Rig, restricted
-from tests.lengths import endurance
-from tests.unit.execution.ruling import adopted
+from tests.support.execution.ruling import adopted
+from tests.support.lengths import endurance
+from tests.support.mirror.rig import DAY_US, Rig, restricted
 from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules

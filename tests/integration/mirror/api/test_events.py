@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.integration.mirror.api.rig import Event, Rig, restricted
-from tests.user import until
+from tests.support.cli.user import until
+from tests.support.mirror.rig import Event, Rig, restricted
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
 from twinledger.mirror.api import events

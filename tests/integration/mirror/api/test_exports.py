@@ -9,7 +9,7 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 
-from tests.integration.mirror.api.rig import DAY_US, Rig
+from tests.support.mirror.rig import DAY_US, Rig
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
 from twinledger.mirror.api import exporting

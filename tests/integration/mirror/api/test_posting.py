@@ -1,13 +1,10 @@
 """Transactions that the client signed, posted as bytes or JSON."""
 
-from typing import Any
-
 import pytest
-import requests
 
-from tests.integration.mirror.api.rig import Rig, restricted
-from tests.unit.execution.ruling import adopted
-from tests.unit.twins.models.build import model
+from tests.support.execution.ruling import adopted
+from tests.support.mirror.rig import BYTES, Rig, post, restricted
+from tests.support.twins.build import model
 from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
@@ -15,15 +12,6 @@ from twinledger.ledger.json_form import to_json
 from twinledger.rule_text import parse_rule
 from twinledger.v1.operation_pb2 import MigrateTwin
 from twinledger.v1.transaction_pb2 import SignedTransaction
-
-BYTES = "application/octet-stream"
-
-
-def post(
-    rig: Rig, body: Any, by: str | None = None, media: str = BYTES, **query: str
-) -> requests.Response:
-    headers = {"Content-Type": media}
-    return rig.request("/transactions", by, method="POST", data=body, headers=headers, params=query)
 
 
 def test_a_certified_transaction_can_be_read_at_once_and_takes_effect_once(rig: Rig):

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.rig import DAY_US, HOUR_US, Rig
 from twinledger.cli.root import root
 from twinledger.client import Code, Identity, LedgerWarning, ModelHash, Profile, Role
 from twinledger.client import operations as op

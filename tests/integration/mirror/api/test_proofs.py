@@ -8,8 +8,16 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from tests.integration.mirror.api.rig import DAY_US, HOUR_US, KEPT_HEIGHTS, Rig, restricted
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.rig import (
+    DAY_US,
+    HOUR_US,
+    KEPT_HEIGHTS,
+    SECRET,
+    Rig,
+    proof_of,
+    restricted,
+)
 from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
@@ -19,20 +27,9 @@ from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.view import ITEMS_MAX
-from twinledger.proofs.verify import verify
 
 DAY = {"from": "2025-01-01", "to": "2025-01-02"}
 ADMIN = "utility/admin"
-SECRET = "the secret recipe"
-
-
-def proof_of(rig: Rig, path: str, by: str | None = None, **parameters: Any) -> Any:
-    """Returns an answer's proof, after verifying its bundle again."""
-    proof = rig.get(path, by, proof="true", **parameters)["proof"]
-    bundle = bytes.fromhex(proof["bundle"])
-    assert verify(bundle, rig.ledger.chain_id).as_json()["facts"] == proof["facts"]
-    assert not (by and SECRET.encode() in bundle)
-    return proof
 
 
 def samples(twin_id: str, *values: float, first_us: int = DAY_US) -> op.Operation:

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig, restricted
+from tests.support.mirror.rig import DAY_US, HOUR_US, Rig, restricted
 from twinledger.client import Timestamp
 from twinledger.client import operations as op
 

@@ -7,10 +7,8 @@ import pytest
 import requests
 from click.testing import CliRunner
 
-from tests.integration.mirror.api.rig import DAY_US, KEPT_HEIGHTS, Rig, restricted
-from tests.integration.mirror.api.test_posting import post
-from tests.integration.mirror.api.test_proofs import SECRET, proof_of
-from tests.unit.execution.ruling import adopted
+from tests.support.execution.ruling import adopted
+from tests.support.mirror.rig import DAY_US, KEPT_HEIGHTS, SECRET, Rig, post, proof_of, restricted
 from twinledger.cli.root import root
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.mirror.api.rig import DAY_US, HOUR_US, Rig
+from tests.support.mirror.rig import DAY_US, HOUR_US, Rig
 from twinledger.client import operations as op
 
 SAMPLES, TOTALS = "/twins/z-meter/samples/kwh", "/twins/z-meter/totals/kwh"

@@ -19,9 +19,9 @@ from fastapi import FastAPI, Request
 from fastapi.responses import StreamingResponse
 from nacl.pwhash import argon2id
 
-from tests.unit.execution.chain import signer
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.mirror.web.certificates import write_certificate
+from tests.support.certificates.web_certificate import write_certificate
+from tests.support.execution.chain import signer
+from tests.support.mirror.mirrored import Mirrored
 from twinledger.client.operations import admit_identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role

@@ -5,9 +5,9 @@ from fastapi import FastAPI
 from fastapi.responses import HTMLResponse
 from playwright.sync_api import Page, expect
 
-from tests.integration.mirror.browser import DEADLINE_MS, chromium, settle
 from tests.integration.mirror.web.served import PASSWORD, in_a_thread, serving
-from tests.unit.mirror.web.certificates import write_certificate
+from tests.support.certificates.web_certificate import write_certificate
+from tests.support.mirror.browser import DEADLINE_MS, chromium, settle
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.web import logins, origins
 from twinledger.mirror.web.server import Port

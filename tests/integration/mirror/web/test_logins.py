@@ -14,7 +14,6 @@ from click.testing import CliRunner
 from nicegui import Client
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 
-from tests.integration.commands import answer, refusal
 from tests.integration.mirror.web.served import DEADLINE_S, PASSWORD, Served, serving, wait_until
 from tests.integration.mirror.web.sockets import (
     POLLING,
@@ -24,7 +23,8 @@ from tests.integration.mirror.web.sockets import (
     read_until,
     socket_of,
 )
-from tests.unit.execution.chain import MAKER, signer
+from tests.support.cli.commands import answer, refusal
+from tests.support.execution.chain import MAKER, signer
 from twinledger.cli.root import root
 from twinledger.client.operations import (
     admit_identity,

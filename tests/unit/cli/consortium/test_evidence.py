@@ -5,15 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run, code_of
-from tests.unit.client.fake_node import CHAIN_ID, FakeNode
-from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import signer
+from tests.support.cli.cases import MAKER, submitted
+from tests.support.cli.running import Run, code_of
+from tests.support.client.fake_node import CHAIN_ID, FakeNode
+from tests.support.consortium.liars import evidence_against
+from tests.support.execution.chain import signer
 from twinledger.ledger.heads.evidence import Evidence
 from twinledger.v1 import ledger_service_pb2 as pb
-from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
-
-MAKER = evidence_against("maker", CHAIN_ID)
 
 
 def listed(evidence: Evidence, height: int | None = None) -> pb.Evidence:
@@ -27,12 +25,6 @@ def listed(evidence: Evidence, height: int | None = None) -> pb.Evidence:
 
 def refused_with(talk: Run, *arguments: object) -> str:
     return code_of(talk, "consortium", "evidence", *arguments)
-
-
-def submitted(node: FakeNode) -> bytes:
-    body = SignedTransaction.FromString(node.ledger.raws[-1]).body
-    (operation,) = TransactionBody.FromString(body).operations
-    return operation.submit_evidence.evidence
 
 
 def test_evidence_is_listed_with_its_status(talk: Run, node: FakeNode) -> None:

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.strange_certificates import of_version_1
-from tests.unit.cli.conftest import Run, code_of, json_of
-from tests.unit.cli.test_operator_verbs import join
+from tests.support.certificates.strange_certificates import of_version_1
+from tests.support.cli.cases import join
+from tests.support.cli.running import Run, code_of, json_of
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.nodes import NodeCertificate

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.consortium.governed import World, admit
+from tests.support.consortium.governed import World, admit
 from twinledger.cli.consortium.rendering import (
     plan_json,
     plan_warnings,

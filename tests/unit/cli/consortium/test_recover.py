@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.execution.chain import signer
-from tests.unit.proofs.cases import recovered_world, until_the_second_change
+from tests.support.cli.running import Run
+from tests.support.execution.chain import signer
+from tests.support.proofs.cases import recovered_world, until_the_second_change
 from twinledger.client import Identity, Profile
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger.names import IdentityName, MemberName

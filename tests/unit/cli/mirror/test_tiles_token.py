@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.proving_node import ProvingNode
-from tests.unit.proofs.cases import recovered_world, world
-from tests.unit.proofs.world import World
+from tests.support.cli.running import Run
+from tests.support.client.proving_node import ProvingNode
+from tests.support.proofs.cases import recovered_world, world
+from tests.support.proofs.world import World
 from twinledger.client import Identity, Profile, TrustedNode
 
 

@@ -6,8 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client.operated_node import OperatedNode
 from twinledger.node.monitoring.shutting_out import read
 

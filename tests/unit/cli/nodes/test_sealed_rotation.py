@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode, Refusal
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public

@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode
-from tests.unit.ledger.refusals import refused
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode
+from tests.support.ledger.refusals import refused
 from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
 from twinledger.client.sending.sender import Sender

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode, Loss, Refusal
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode, Loss, Refusal
 
 
 def test_an_error_is_a_sentence_with_a_next_step(talk: Run) -> None:

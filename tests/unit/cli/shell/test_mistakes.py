@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode
+from tests.support.cli.running import Run
+from tests.support.client.fake_node import FakeNode
 
 
 def test_without_a_ledger_the_error_says_how_to_name_or_start_one(run: Run) -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleFile, read_samples, sample_lines
 from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
 

@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import (
     Code,
     Consortium,

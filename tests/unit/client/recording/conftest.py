@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode
+from tests.support.client.fake_node import GIVE_UP_SECONDS, FakeNode
 from tests.unit.client.recording.recorded import RecordingLedger
 from twinledger.client.connection import attempts
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from tests.unit.client.fake_node import FakeLedger, FakeNode
+from tests.support.client.fake_node import FakeLedger, FakeNode
 from twinledger.client import Identity, connect
 from twinledger.ledger.transaction import operation_messages
 from twinledger.v1 import block_pb2, transaction_pb2

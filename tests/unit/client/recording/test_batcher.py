@@ -5,9 +5,9 @@ import math
 
 import pytest
 
-from tests.unit.client.clock import Clock, put_into
-from tests.unit.client.fake_node import FakeNode, Loss, Refusal, Silence
-from tests.unit.client.looped import looped, until
+from tests.support.client.clock import Clock, put_into
+from tests.support.client.fake_node import FakeNode, Loss, Refusal, Silence
+from tests.support.client.looped import looped, until
 from tests.unit.client.recording.recorded import EIGHT_US, RecordingLedger, connected, counting
 from twinledger.client import Code, Identity, LedgerError, RecordingError, connect_sync
 from twinledger.client.sending import batcher as batcher_module

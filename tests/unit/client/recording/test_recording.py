@@ -5,9 +5,9 @@ from datetime import datetime
 
 import pytest
 
-from tests.unit.client.clock import put_into
-from tests.unit.client.fake_node import Expiry, FakeNode, Loss, Refusal
-from tests.unit.client.looped import looped
+from tests.support.client.clock import put_into
+from tests.support.client.fake_node import Expiry, FakeNode, Loss, Refusal
+from tests.support.client.looped import looped
 from tests.unit.client.recording.recorded import (
     EIGHT_US,
     RecordingLedger,

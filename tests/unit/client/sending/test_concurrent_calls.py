@@ -6,10 +6,17 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import GIVE_UP_SECONDS, FakeNode, Refusal, Silence, abort
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client.fake_node import (
+    GIVE_UP_SECONDS,
+    FakeNode,
+    Nodes,
+    Refusal,
+    Silence,
+    abort,
+    connected,
+)
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, OutcomeUnknown, Stage, operations
 from twinledger.client.connection import attempts, shared_streams
 from twinledger.ledger.keys import SIGNATURE_SIZE

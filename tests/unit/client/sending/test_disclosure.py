@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.unit.client.conftest import Nodes, connected
-from tests.unit.client.fake_node import FakeNode, Refusal
-from tests.unit.client.looped import looped
+from tests.support.client.fake_node import FakeNode, Nodes, Refusal, connected
+from tests.support.client.looped import looped
 from twinledger.client import Code, Identity, Rejected
 from twinledger.client import operations as op
 from twinledger.client.connection import public_paths

@@ -6,9 +6,8 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from tests.unit.client.conftest import connected
-from tests.unit.client.fake_node import CHAIN_ID, FakeNode
-from tests.unit.client.looped import looped
+from tests.support.client.fake_node import CHAIN_ID, FakeNode, connected
+from tests.support.client.looped import looped
 from twinledger.client import Identity, connect_sync, operations
 from twinledger.client.operations import Operation
 from twinledger.client.sending.signing import Draft, sign_together

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.unit.connectors.mqtt.test_intake import OutboxInMemory
+from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
 from twinledger.client import Code
 from twinledger.client.wire import microseconds
 from twinledger.connectors.mqtt.intake import Intake

@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
 from twinledger.client import Code, LedgerError
-from twinledger.connectors import Problem, Problems, Reading
 from twinledger.connectors.mqtt import intake
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.session import WINDOW, Message
@@ -25,21 +25,6 @@ SETTINGS = Settings.model_validate(
         ],
     }
 )
-
-
-class OutboxInMemory:
-    def __init__(self) -> None:
-        self.reports: list[Problem] = []
-        self.readings: list[Reading] = []
-        self.problems = Problems(self.reports.append)
-        self.marks: dict[str, object] = {}
-
-    def mark(self, key: str) -> object:
-        return self.marks.get(key)
-
-    async def put(self, readings, marks) -> None:
-        self.readings += readings
-        self.marks |= marks
 
 
 def stored(*messages: Message, after: OutboxInMemory | None = None) -> OutboxInMemory:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consortium.heads.world import (
+from tests.support.consortium.witnesses import (
     ORIGIN,
     Branch,
     Honest,
@@ -14,7 +14,8 @@ from tests.unit.consortium.heads.world import (
     signed,
     witnesses,
 )
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
+from tests.unit.consortium.heads.steps import FIVE, FOUR, exchange, with_change
 from twinledger.consortium.heads import Purpose
 from twinledger.consortium.heads.claims import MAX_CLAIMS
 from twinledger.consortium.heads.own_heads import OwnHeads
@@ -26,21 +27,10 @@ from twinledger.ledger.heads.cosignature import Cosignature
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.trees.history_tree import root
 
-FOUR = witnesses(0, 1, 2, 3)
-
 
 @pytest.fixture
 def nodes() -> list[Honest]:
     return [Honest.start(number, "a", FOUR) for number in range(4)]
-
-
-def exchange(nodes: list[Honest], sent: dict[int, list[SignedHead]]) -> None:
-    for number, heads in sent.items():
-        for node in nodes:
-            if node.number != number:
-                node.receive(heads, number)
-    for node in nodes:
-        node.check()
 
 
 def test_own_heads_are_those_of_the_history_tree():
@@ -252,21 +242,6 @@ def calls_in(work: Callable[[], None]) -> int:
     finally:
         sys.setprofile(None)
     return calls
-
-
-FIVE = witnesses(1, 2, 3, 4, 5)
-
-
-def with_change(numbers: range, before: int = 2, after: int = 3) -> list[Honest]:
-    """Nodes that executed blocks before, the change to witnesses 1 to 5, and blocks after it."""
-    nodes = [Honest.start(number, "a", FOUR) for number in numbers]
-    for node in nodes:
-        for _ in range(before):
-            node.execute()
-        node.execute(FIVE)
-        for _ in range(after):
-            node.execute()
-    return nodes
 
 
 def test_a_change_is_certified_by_the_previous_witnesses_and_then_the_new_ones_go_on():

@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consortium.heads.test_replaced_keys import after, seats
-from tests.unit.consortium.heads.world import (
+from tests.support.consortium.witnesses import (
     ENDORSED,
     ORIGIN,
     Branch,
@@ -16,6 +15,7 @@ from tests.unit.consortium.heads.world import (
     now_us,
     signed,
 )
+from tests.unit.consortium.heads.steps import after, seats
 from twinledger.consortium.heads.restoring import StoredHeads, restore
 from twinledger.consortium.witnesses import WitnessSet
 from twinledger.ledger.heads.evidence import SignedHead, check_evidence

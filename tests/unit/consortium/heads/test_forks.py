@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.consortium.heads.world import (
+from tests.support.consortium.witnesses import (
     ENDORSED,
     ORIGIN,
     Branch,

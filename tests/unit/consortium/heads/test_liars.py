@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.lengths import seeds
-from tests.unit.consortium.heads.world import Branch, Honest, World, name_of, signed, witnesses
+from tests.support.consortium.witnesses import Branch, Honest, World, name_of, signed, witnesses
+from tests.support.lengths import seeds
 from twinledger.consortium.heads.claims import Purpose
 
 FOUR = witnesses(0, 1, 2, 3)

@@ -5,15 +5,13 @@ from itertools import pairwise
 
 import pytest
 
-from tests.unit.consortium.heads.test_certifying import exchange
-from tests.unit.consortium.heads.world import ENDORSED, ORIGIN, Honest, key_of, name_of, signed
-from tests.unit.ledger.refusals import refused
-from tests.unit.proofs.test_corruption import REFERENCE
-from twinledger.consortium.members import Admin
-from twinledger.consortium.rules import MEMBERS_MAX, default_quorum
+from tests.support.consortium.witnesses import ENDORSED, ORIGIN, Honest, key_of, name_of, signed
+from tests.support.ledger.refusals import refused
+from tests.support.proofs.verdicts import REFERENCE
+from tests.unit.consortium.heads.steps import admin_of, after, endorsed, exchange, seat, seats
+from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.consortium.witnesses import (
     Certificate,
-    Witness,
     WitnessSet,
     certify,
     check_certificate,
@@ -21,7 +19,7 @@ from twinledger.consortium.witnesses import (
 )
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.heads.endorsement import MAX_ENDORSEMENTS, Endorsement, endorse
+from twinledger.ledger.heads.endorsement import MAX_ENDORSEMENTS, Endorsement
 from twinledger.ledger.heads.note import MAX_BYTES
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import MemberName
@@ -30,43 +28,10 @@ HEAD = Checkpoint(ORIGIN, 7, bytes(32))
 Ledger = dict[bytes, Endorsement]
 
 
-def admin_of(member: int) -> SigningKey:
-    return SigningKey.load((b"admin of member %02d" % member).ljust(32, b"."))
-
-
-def seat(number: int, before: bytes | None = None) -> Witness:
-    admins = (Admin("admin", admin_of(number % 100).public_key),)
-    member, name = MemberName(f"member-{number % 100}"), name_of(number)
-    return Witness(member, name, key_of(number).public_key, False, admins, before)
-
-
-def seats(members: int, quorum: int = 0) -> WitnessSet:
-    return WitnessSet(tuple(map(seat, range(members))), quorum or default_quorum(members))
-
-
-def endorsed(
-    before: SigningKey, after: SigningKey, name: str, admin: SigningKey
-) -> dict[bytes, Endorsement]:
-    """What the ledger keeps when a witness's key takes over."""
-    old, new = before.public_key, after.public_key
-    signature = endorse(admin, ORIGIN, old, new, name)
-    return {old: Endorsement(old, new, name, admin.public_key, signature)}
-
-
 def admitted(newcomer: SigningKey, name: str, admin: SigningKey) -> dict[bytes, Endorsement]:
     """What the ledger keeps when an admin brings in another one, or another key of one."""
     (made,) = endorsed(admin, newcomer, name, admin).values()
     return {newcomer.public_key: made}
-
-
-def after(before: WitnessSet, number: int) -> WitnessSet:
-    """The set once a member has replaced its node by the one of this number."""
-    ENDORSED.update(
-        endorsed(key_of(number - 100), key_of(number), name_of(number), admin_of(number % 100))
-    )
-    new = seat(number, key_of(number - 100).public_key)
-    kept = tuple(new if each.member == new.member else each for each in before.seats)
-    return replace(before, seats=kept)
 
 
 def note_by(known: WitnessSet, *numbers: int, ledger: Ledger = ENDORSED) -> bytes:

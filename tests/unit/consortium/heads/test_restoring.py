@@ -2,9 +2,7 @@
 
 import pytest
 
-from tests.unit.consortium.heads.test_certifying import FIVE, FOUR, exchange, with_change
-from tests.unit.consortium.heads.test_replaced_keys import admin_of, after, endorsed, seats
-from tests.unit.consortium.heads.world import (
+from tests.support.consortium.witnesses import (
     ENDORSED,
     ORIGIN,
     Branch,
@@ -13,6 +11,16 @@ from tests.unit.consortium.heads.world import (
     name_of,
     now_us,
     signed,
+)
+from tests.unit.consortium.heads.steps import (
+    FIVE,
+    FOUR,
+    admin_of,
+    after,
+    endorsed,
+    exchange,
+    seats,
+    with_change,
 )
 from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.restoring import StoredHeads, restore

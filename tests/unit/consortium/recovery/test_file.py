@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.consortium.recovery.drafting import (
+from tests.support.consortium.drafting import (
     CERTIFIED,
     CHAIN,
     FORK,
@@ -15,7 +15,7 @@ from tests.unit.consortium.recovery.drafting import (
     signed,
     statement,
 )
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import judge
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead

@@ -7,8 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.consortium.governed import World, join_of
-from tests.unit.consortium.recovery.drafting import (
+from tests.support.consortium.drafting import (
     CHAIN,
     consortium,
     fresh,
@@ -16,8 +15,9 @@ from tests.unit.consortium.recovery.drafting import (
     signed,
     statement,
 )
-from tests.unit.execution.chain import signer
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.governed import World, join_of
+from tests.support.execution.chain import signer
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import Index, NodeId
 from twinledger.consortium.configuration import (
     CONFIGURATION_KEY,

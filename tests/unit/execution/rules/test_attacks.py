@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain
-from tests.unit.execution.ruling import MODEL, adopt, definition, fired, reported
-from tests.unit.execution.test_second_implementation import Both
-from tests.unit.ledger.wire import create, put_rule, relate, retire, set_, unrelate, update
-from tests.unit.twins.models.build import model, prop
+from tests.support.execution.chain import MAKER, UTILITY, Chain
+from tests.support.execution.ruling import MODEL, adopt, definition, fired, reported
+from tests.support.ledger.wire import create, put_rule, relate, retire, set_, unrelate, update
+from tests.support.reference.comparison import Both
+from tests.support.twins.build import model, prop
 from twinledger.client.operations import accept_rule, add_rule, register_model
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.reading import twins

@@ -1,7 +1,7 @@
 """Decoded rules are kept between blocks, and that changes nothing."""
 
-from tests.unit.execution.chain import Chain
-from tests.unit.execution.ruling import MODEL, adopt
+from tests.support.execution.chain import Chain
+from tests.support.execution.ruling import MODEL, adopt
 from twinledger.client.operations import create_twin
 from twinledger.execution.rules.book import decode_version
 from twinledger.twins.rules.records import version_key

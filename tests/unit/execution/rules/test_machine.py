@@ -2,17 +2,16 @@
 
 import csv
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
-from tests.unit.execution.chain import Chain
-from tests.unit.execution.ruling import MODEL, adopt
-from tests.unit.ledger.wire import batch, create, record, set_, update
+from tests.support.execution.chain import Chain
+from tests.support.execution.ruling import MODEL, adopt
+from tests.support.ledger.wire import batch, create, record, set_, update
+from tests.support.readings import READINGS
 from twinledger.ledger.canonical import Timestamp
 from twinledger.twins.reading import relationships, twins
 
-READINGS = Path(__file__).parents[5] / "shared" / "data" / "telemetry" / "machine_temperature.csv"
 RULE = 'when {}.temperature < 40 at most once in 1d then create "WorkOrder" related by concerns'
 WINDOWS = ("2013-12-16", "2014-02-08")
 

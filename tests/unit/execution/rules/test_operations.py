@@ -2,12 +2,21 @@
 
 import pytest
 
-from tests.unit.consortium.governed import join_of
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired
-from tests.unit.execution.test_every_rejection import passing
-from tests.unit.ledger.wire import admit, create, migrate, put_rule, retire, set_, transfer, update
-from tests.unit.twins.models.build import model, prop
+from tests.support.consortium.governed import join_of
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.execution.ruling import MODEL, adopt, adopted, definition, fired
+from tests.support.execution.transactions import passing
+from tests.support.ledger.wire import (
+    admit,
+    create,
+    migrate,
+    put_rule,
+    retire,
+    set_,
+    transfer,
+    update,
+)
+from tests.support.twins.build import model, prop
 from twinledger.client.operations import accept_rule, add_rule, disable_rule, register_model
 from twinledger.consortium.governance.changes import AdmitMember, RemoveMember
 from twinledger.ledger.names import MemberName

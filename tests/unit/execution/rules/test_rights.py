@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, Chain, signer
-from tests.unit.execution.ruling import MODEL, adopt, fired, reported
-from tests.unit.ledger.wire import admit, create, put_rule, put_sign_off, relate, set_, update
+from tests.support.execution.chain import MAKER, Chain, signer
+from tests.support.execution.ruling import MODEL, adopt, fired, reported
+from tests.support.ledger.wire import admit, create, put_rule, put_sign_off, relate, set_, update
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import twins

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.unit.execution.chain import SECOND_US, Chain, Judged, replace_effect
-from tests.unit.execution.ruling import MODEL, adopt, fired, reported
-from tests.unit.ledger.wire import batch, create, delete, record, relate, set_, unrelate, update
-from tests.unit.twins.models.build import model, prop
+from tests.support.execution.chain import SECOND_US, Chain, Judged, replace_effect
+from tests.support.execution.ruling import MODEL, adopt, fired, reported
+from tests.support.ledger.wire import batch, create, delete, record, relate, set_, unrelate, update
+from tests.support.twins.build import model, prop
 from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError

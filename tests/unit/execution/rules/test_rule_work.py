@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, Chain
-from tests.unit.execution.ruling import MODEL, adopt
-from tests.unit.ledger.wire import create, set_, update
+from tests.support.execution.chain import MAKER, Chain
+from tests.support.execution.ruling import MODEL, adopt
+from tests.support.ledger.wire import create, set_, update
 from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.block import PAYLOAD_BYTES_MAX
 from twinledger.ledger.limits import DEFAULT_LIMITS, WIDEST_LIMITS

@@ -10,14 +10,11 @@ from typing import Any, Final
 
 import pytest
 
-from tests.lengths import endurance, only_full, seeds
-from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, judged, signer
-from tests.unit.execution.hostile import founded, ground, removing, voting
-from tests.unit.execution.rule_traffic import RuleTraffic
-from tests.unit.execution.ruling import MODEL, adopt, adopted, definition, fired, reported
-from tests.unit.execution.second_implementation import Ledger, get, read_transaction
-from tests.unit.execution.test_second_implementation import Both, append
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, Chain, judged, signer
+from tests.support.execution.hostile import founded, ground, removing, voting
+from tests.support.execution.rule_traffic import RuleTraffic
+from tests.support.execution.ruling import MODEL, adopt, adopted, definition, fired, reported
+from tests.support.ledger.wire import (
     admit,
     batch,
     create,
@@ -33,7 +30,10 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import model, prop
+from tests.support.lengths import endurance, only_full, seeds
+from tests.support.reference.comparison import Both, append
+from tests.support.reference.second_implementation import Ledger, get, read_transaction
+from tests.support.twins.build import model, prop
 from twinledger.client.operations import (
     accept_rule,
     add_rule,

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.content.header import (
     CHUNK_BYTES,

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName, TwinId

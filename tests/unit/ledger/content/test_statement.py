@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey

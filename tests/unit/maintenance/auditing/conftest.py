@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.snapshots.conftest import snapshot_of
+from tests.support.storage.snapshots import snapshot_of
 
 
 @pytest.fixture(scope="session")

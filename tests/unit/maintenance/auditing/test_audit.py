@@ -1,20 +1,18 @@
 """An audit finds what is wrong, names the first height of it, and changes nothing."""
 
 import json
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-import plyvel
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.cli.conftest import Run, run  # noqa: F401 - a fixture
-from tests.unit.storage.power import flip_bit, newest
+from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.storage.power import flip_bit, newest
+from tests.unit.maintenance.auditing.damage import edit, everything, first_finding, flipped
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.maintenance.auditing.findings import Finding, Report
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
@@ -27,31 +25,6 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import entry_key
-
-
-def edit(folder: Path, store: str, key: bytes, change: Callable[[bytes], bytes | None]) -> None:
-    """Change a record so that LevelDB finds it whole."""
-    database = plyvel.DB(str(folder / store))
-    value = change(database.get(key))
-    database.delete(key) if value is None else database.put(key, value)
-    database.close()
-
-
-def flipped(offset: int) -> Callable[[bytes], bytes]:
-    return lambda value: value[:offset] + bytes([value[offset] ^ 1]) + value[offset + 1 :]
-
-
-def first_finding(report: Report) -> Finding:
-    assert report.findings.first is not None
-    return report.findings.first
-
-
-def everything(folder: Path) -> dict[str, tuple[bytes, int]]:
-    return {
-        str(path.relative_to(folder)): (path.read_bytes(), path.stat().st_mtime_ns)
-        for path in sorted(folder.rglob("*"))
-        if path.is_file()
-    }
 
 
 def test_a_sound_folder_passes_and_is_left_as_it_is(folder: Path) -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, TIME_US, Chain
-from tests.unit.cli.conftest import Run, run  # noqa: F401 - a fixture
-from tests.unit.maintenance.auditing.test_audit import everything
-from tests.unit.storage.content.items import Sample, files_in, flip, sample
+from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.storage.items import Sample, files_in, flip, sample
+from tests.unit.maintenance.auditing.damage import everything
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.ledger.block import encode_body

@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import BLOCK_US, NODE, Chain
-from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
-from tests.unit.snapshots.conftest import snapshot_of
-from twinledger.consensus import Index
+from scripts.benchmark.chain import Chain
+from tests.support.storage.snapshots import LIFETIME_US, joined, pruned, snapshot_of
+from tests.unit.maintenance.auditing.damage import edit, first_finding, flipped
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
@@ -17,50 +16,7 @@ from twinledger.storage.chain.records import (
     receipts_key,
     update_key,
 )
-from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import entry_key
-from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
-
-LIFETIME_US = 10 * BLOCK_US
-
-
-def pruned(path: Path) -> Path:
-    """A node that has let blocks go."""
-    chain = Chain.create(path, lifetime_us=LIFETIME_US)
-    chain.grow(100, twins=24)
-    snapshot_of(chain)
-    log, state = chain.stores.log, chain.stores.chain
-    chain.close()
-    chain = Chain.open(path)
-    log, state = chain.stores.log, chain.stores.chain
-    newest = log.snapshot()
-    assert newest is not None
-    log.compact(Index(81), newest)
-    log.prune(Index(81))
-    state.prune_receipts(81)
-    chain.grow(40, twins=3)  # of the other twins, pages from before the snapshot are left
-    chain.close()
-    return path
-
-
-def joined(path: Path) -> Path:
-    """A node that came on by a snapshot."""
-    other = Chain.create(path.with_name("other"), lifetime_us=LIFETIME_US)
-    other.grow(100, twins=24)
-    files = snapshot_of(other)
-    DataFolder.create(path, other.genesis.raw, NODE, reserve_bytes=1 << 20)
-    copy = shutil.copytree(files.path, path / "snapshots" / files.path.name)
-    assert copy.exists()
-    own = SnapshotFolder(path / "snapshots").newest()
-    assert own is not None
-    prepare_switch(path, other.genesis.raw, own, check_room=None)
-    commit_switch(path, own)
-    chain = Chain.open(path)
-    chain.grow(40, twins=3)  # of the other twins, pages from before the snapshot are left
-    chain.close()
-    other.close()
-    return path
 
 
 @pytest.fixture(scope="module", params=[pruned, joined], ids=lambda made: made.__name__)

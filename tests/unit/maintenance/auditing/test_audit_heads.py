@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
-from tests.unit.snapshots.conftest import snapshot_of
-from tests.unit.snapshots.test_set_certificates import CHANGES, certificate, key_after, rotate
+from tests.support.storage.rotations import CHANGES, certificate, key_after, rotate
+from tests.support.storage.snapshots import snapshot_of
+from tests.unit.maintenance.auditing.damage import edit, first_finding, flipped, other_signature
 from twinledger.consortium.nodes import witness_name
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.heads.cosignature import cosign
@@ -76,12 +76,6 @@ def folder(sound_heads: Path, tmp_path: Path) -> Path:
 def test_a_sound_book_of_heads_passes(folder: Path) -> None:
     report = audit_folder(folder)
     assert report.sound, report.findings.listed
-
-
-def other_signature(raw: bytes) -> bytes:
-    """The same note with another byte in its last signature: it still reads as a note."""
-    offset = raw.rindex(b"\n") - 12
-    return raw[:offset] + (b"A" if raw[offset : offset + 1] != b"A" else b"B") + raw[offset + 1 :]
 
 
 @pytest.mark.parametrize(

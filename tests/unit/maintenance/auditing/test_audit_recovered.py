@@ -7,11 +7,10 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
-from tests.unit.maintenance.auditing.test_audit_heads import other_signature
-from tests.unit.maintenance.test_recovering import FRESH, KEYS, opened, recovery_of
-from tests.unit.snapshots.test_set_certificates import CHANGES, key_after, rotate
-from tests.unit.snapshots.test_set_certificates import certificate as certificate_before
+from tests.support.storage.recoveries import FRESH, KEYS, opened, recovery_of
+from tests.support.storage.rotations import CHANGES, key_after, rotate
+from tests.support.storage.rotations import certificate as certificate_before
+from tests.unit.maintenance.auditing.damage import edit, first_finding, flipped, other_signature
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.opening import recovery_key
 from twinledger.consortium.witnesses import certify, witness_set

@@ -11,11 +11,11 @@ import pytest
 from aas_test_engines.file import check_json_data
 from basyx.aas.adapter.json import read_aas_json_file
 
-from tests.unit.execution.chain import START_US
-from tests.unit.ledger import wire
-from tests.unit.ledger.refusals import refused
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import model, prop, telemetry
+from tests.support.execution.chain import START_US
+from tests.support.ledger import wire
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.twins.build import model, prop, telemetry
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MIN, Timestamp
 from twinledger.ledger.errors import Code

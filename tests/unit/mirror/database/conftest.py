@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.mirror.database.story import opened, story
+from tests.support.mirror.story import opened, story
+from tests.support.servers.postgres import DATABASES, empty_database
 
 
 @pytest.fixture(scope="module", params=DATABASES)

@@ -7,8 +7,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.unit.execution.chain import MemoryState
-from tests.unit.mirror.database.story import (
+from tests.support.execution.chain import MemoryState
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import (
     METERS,
     TANK,
     execute,
@@ -18,8 +19,7 @@ from tests.unit.mirror.database.story import (
     story,
     without_writes,
 )
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import model, prop
+from tests.support.twins.build import model, prop
 from twinledger.client import operations as op
 from twinledger.ledger.trees import state_tree
 from twinledger.ledger.trees.state_tree_page import make_leaf

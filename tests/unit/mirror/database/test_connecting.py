@@ -5,8 +5,8 @@ from contextlib import ExitStack, closing
 import psycopg
 import pytest
 
-from tests.postgres import Postgres, pgbouncer
-from tests.unit.mirror.database.story import opened, story
+from tests.support.mirror.story import opened, story
+from tests.support.servers.postgres import Postgres, pgbouncer
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer

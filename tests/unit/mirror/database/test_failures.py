@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 from sqlalchemy import select
 
-from tests.postgres import PASSWORD
-from tests.unit.mirror.database.story import (
+from tests.support.mirror.story import (
     content,
     execute,
     opened,
@@ -18,6 +17,7 @@ from tests.unit.mirror.database.story import (
     rows,
     story,
 )
+from tests.support.servers.postgres import PASSWORD
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, writing
 from twinledger.mirror.database.checking import check

@@ -6,9 +6,9 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.postgres import PASSWORD
-from tests.unit.execution.chain import START_US
-from tests.unit.mirror.database.story import opened, rows, story
+from tests.support.execution.chain import START_US
+from tests.support.mirror.story import opened, rows, story
+from tests.support.servers.postgres import PASSWORD
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.migrations import FORMAT
 from twinledger.mirror.database.views import VIEWS

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 import pytest
 from sqlalchemy import select
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.execution.chain import START_US, Chain
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import model
+from tests.support.execution.chain import START_US, Chain
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
+from tests.support.twins.build import model
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits

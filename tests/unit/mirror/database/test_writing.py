@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import SECOND_US, START_US
-from tests.unit.mirror.database.story import (
+from tests.support.execution.chain import SECOND_US, START_US
+from tests.support.mirror.story import (
     GARBAGE,
     METERS,
     TANK,

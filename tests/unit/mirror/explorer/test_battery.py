@@ -11,13 +11,20 @@ from typing import Any
 import networkx as nx
 import pytest
 
-from tests.lengths import only_full
-from tests.postgres import empty_database
-from tests.unit.ledger import wire
-from tests.unit.mirror.graphs.conftest import _no_time_limit  # noqa: F401 - a fixture
-from tests.unit.mirror.graphs.plant import ADMIN, BUILT_US, GUEST, admit_guest, ask, hide
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.twins.models.build import command, enum, model, obj, prop, telemetry
+from tests.support.ledger import wire
+from tests.support.lengths import only_full
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.plant import (
+    ADMIN,
+    BUILT_US,
+    GUEST,
+    admit_guest,
+    ask,
+    hide,
+    no_time_limit,  # noqa: F401 - a fixture
+)
+from tests.support.servers.postgres import empty_database
+from tests.support.twins.build import command, enum, model, obj, prop, telemetry
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.aas import repository

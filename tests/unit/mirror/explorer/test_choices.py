@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.client.local_time import local_microseconds
 from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces

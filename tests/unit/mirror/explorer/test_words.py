@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.errors import Code

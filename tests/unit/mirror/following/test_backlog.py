@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.mirror.following import backlog as module
 from twinledger.mirror.following.backlog import Backlog

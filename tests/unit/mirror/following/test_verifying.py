@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import Chain
-from tests.unit.execution.ruling import MODEL, adopt
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import Chain
+from tests.support.execution.ruling import MODEL, adopt
+from tests.support.ledger.refusals import refused
 from twinledger.client.operations import create_twin
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader

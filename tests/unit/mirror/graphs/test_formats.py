@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element, fromstring
 import networkx as nx
 import pytest
 
-from tests.unit.mirror.graphs.plant import HOSTILE
+from tests.support.mirror.plant import HOSTILE
 from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.mirror.graphs import formats, layout
 from twinledger.mirror.graphs.answers import Cut, Graph, Question

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import empty_database
-from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, hide
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.plant import BUILT_US, GUEST, admit_guest, ask, hide
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.reading.answers import Quantity

@@ -9,11 +9,11 @@ import networkx as nx
 import pytest
 from sqlalchemy import event
 
-from tests.lengths import only_full
-from tests.postgres import empty_database
-from tests.unit.ledger.refusals import refused
-from tests.unit.mirror.graphs.plant import BUILT_US, GUEST, admit_guest, ask, build, hide
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.ledger.refusals import refused
+from tests.support.lengths import only_full
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.plant import BUILT_US, GUEST, admit_guest, ask, build, hide
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs import answers, queries

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.execution.chain import MAKER, START_US, key_proof, signer
-from tests.unit.mirror.database.story import refused
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.predictions.samples import anomaly, forecast
+from tests.support.execution.chain import MAKER, START_US, key_proof, signer
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import refused
+from tests.support.servers.postgres import DATABASES, empty_database
+from tests.support.twins.predictions import anomaly, forecast
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role

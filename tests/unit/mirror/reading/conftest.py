@@ -2,8 +2,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import World
 
 _LONG = [pytest.param(pair, marks=pytest.mark.full) for pair in zip(DATABASES, (3, 4), strict=True)]

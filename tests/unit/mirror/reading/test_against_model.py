@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from sqlalchemy import literal, select
 
-from tests.unit.execution.chain import START_US
+from tests.support.execution.chain import START_US
 from tests.unit.mirror.reading.world import READERS, TWINS, World, is_number, walk
 from twinledger.client.local_time import Steps
 from twinledger.client.records.receipts import Cursor

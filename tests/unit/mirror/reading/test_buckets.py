@@ -10,8 +10,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps

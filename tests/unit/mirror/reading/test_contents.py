@@ -1,7 +1,7 @@
 """The mirror decides for its visitor, since its node would give it all that its member holds."""
 
-from tests.unit.execution.chain import MAKER, START_US, UTILITY
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, START_US, UTILITY
+from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName

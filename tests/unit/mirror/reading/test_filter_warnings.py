@@ -6,9 +6,9 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.execution.chain import MAKER, signer
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, signer
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
 from twinledger.client.records.twins import TracedTwin

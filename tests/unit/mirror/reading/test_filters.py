@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.mirror.database.story import refused
+from tests.support.mirror.story import refused
 from twinledger.ledger.errors import Code
 from twinledger.mirror.reading.filtering.filters import (
     Filter,

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import empty_database
-from tests.unit.execution.chain import START_US
-from tests.unit.ledger.refusals import refused
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import START_US
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN

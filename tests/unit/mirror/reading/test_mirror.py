@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.execution.chain import START_US, signer
-from tests.unit.mirror.database.story import refused
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import START_US, signer
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import refused
 from twinledger.client import operations
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.postgres import empty_database
-from tests.unit.execution.chain import MAKER, START_US, key_proof, signer
-from tests.unit.execution.ruling import MODEL, adopted, definition
-from tests.unit.mirror.database.story import refused
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, START_US, key_proof, signer
+from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import refused
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.errors import Code

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.execution.chain import START_US
-from tests.unit.ledger.refusals import refused
-from tests.unit.mirror.mirrored import Mirrored
-from tests.unit.predictions.samples import forecast
-from tests.unit.twins.models.build import model, telemetry
+from tests.support.execution.chain import START_US
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
+from tests.support.twins.build import model, telemetry
+from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code

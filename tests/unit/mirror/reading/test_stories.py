@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, signer
-from tests.unit.mirror.database.story import TANK, opened, pruned, refused, story, without_writes
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, SECOND_US, START_US, signer
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import TANK, opened, pruned, refused, story, without_writes
+from tests.support.servers.postgres import DATABASES, empty_database
+from tests.support.twins.build import model, prop, telemetry
 from tests.unit.mirror.reading.world import walk
-from tests.unit.twins.models.build import model, prop, telemetry
 from twinledger.client import operations
 from twinledger.client.local_time import Steps
 from twinledger.client.records.chain import NodeStatus

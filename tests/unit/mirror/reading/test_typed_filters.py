@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.postgres import DATABASES, empty_database
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp

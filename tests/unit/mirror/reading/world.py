@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from functools import cache
 from typing import Any
 
-from tests.unit.execution.chain import MAKER, START_US, UTILITY, MemoryState, signer
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, START_US, UTILITY, MemoryState, signer
+from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations
 from twinledger.client.records.twins import origin_from_message
 from twinledger.consortium.identities import find_identity

@@ -7,10 +7,10 @@ from itertools import pairwise
 import pytest
 from sqlalchemy import Connection, create_engine, delete, insert, update
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import MemoryHistory
-from tests.unit.mirror.mirrored import Mirrored, certified
-from tests.unit.mirror.tiles.tlog_client import TlogClient, leaf_hash, root_of, tile_path
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import MemoryHistory
+from tests.support.mirror.mirrored import Mirrored, certified
+from tests.support.reference.tlog_client import TlogClient, leaf_hash, root_of, tile_path
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import log_line

@@ -3,15 +3,15 @@
 import csv
 import random
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
-from tests.postgres import empty_database
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, key_proof, signer
-from tests.unit.execution.ruling import MODEL, adopted, definition
-from tests.unit.mirror.database.story import pruned, refused
-from tests.unit.mirror.mirrored import Mirrored
+from tests.support.execution.chain import MAKER, SECOND_US, START_US, key_proof, signer
+from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.story import pruned, refused
+from tests.support.readings import READINGS
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
@@ -21,7 +21,6 @@ from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.twins.access_rules import Permission
 
-READINGS = Path(__file__).parents[5] / "shared" / "data" / "telemetry" / "machine_temperature.csv"
 PAST_US = 1_385_856_000_000_000
 """2013-12-01T00:00Z."""
 COLD = 'when telemetry.heat < 40 at most once in 1d then create "Order" related by concerns'

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from tests.unit.mirror.web.certificates import write_certificate
+from tests.support.certificates.web_certificate import write_certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.web import errors, logins
 from twinledger.mirror.web.server import Port

@@ -9,9 +9,9 @@ from typing import cast
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.consortium.governed import World
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.consortium.governed import World
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.admission_control import (

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.consortium.governed import World
-from tests.unit.execution.chain import START_US, member, signer
+from tests.support.consortium.governed import World
+from tests.support.execution.chain import START_US, member, signer
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.consortium.storing import bury_member

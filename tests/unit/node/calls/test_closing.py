@@ -2,8 +2,8 @@
 
 import asyncio
 
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.admission_control import Closable
 

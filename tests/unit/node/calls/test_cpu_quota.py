@@ -2,25 +2,12 @@
 
 import pytest
 
-from tests.unit.client.looped import looped
+from tests.support.client.looped import looped
+from tests.support.node_parts.clock import Clock
 from twinledger.consensus import NodeId
-from twinledger.node.calls.cpu_quota import BURST_S, SHARE, CpuQuota
+from twinledger.node.calls.cpu_quota import BURST_S, SHARE
 
 BUSY, QUIET = NodeId("busy-1"), NodeId("quiet-1")
-
-
-class Clock:
-    """Goes on only while somebody waits."""
-
-    def __init__(self) -> None:
-        self.now_s = self.waited_s = 0.0
-
-    async def sleep(self, seconds: float) -> None:
-        self.now_s += seconds
-        self.waited_s += seconds
-
-    def quota(self) -> CpuQuota:
-        return CpuQuota(lambda: self.now_s, self.sleep)
 
 
 @looped

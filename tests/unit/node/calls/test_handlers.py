@@ -15,9 +15,9 @@ import pytest
 from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
 
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.reading import new_readers
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.reading import new_readers
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.calls import handlers

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.reading import new_readers, sender
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.reading import new_readers, sender
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId

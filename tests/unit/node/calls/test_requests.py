@@ -9,9 +9,9 @@ from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 
-from tests.unit.ledger.refusals import only_refused, refused
-from tests.unit.node.declared import DECLARED
-from tests.unit.node.peers.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
+from tests.support.ledger.refusals import only_refused, refused
+from tests.support.node_parts.declared import DECLARED
+from tests.support.node_parts.peer_messages import ENDS, GENESIS, MESSAGES, c
 from twinledger.consensus import NodeId
 from twinledger.consensus.settings import Settings
 from twinledger.ledger.errors import Code

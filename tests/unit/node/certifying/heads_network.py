@@ -10,7 +10,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from tests.unit.consortium.heads.world import Honest, header, key_of, name_of, witnesses
+from tests.support.consortium.witnesses import Honest, header, key_of, name_of, witnesses
 from twinledger.consensus import NodeId
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.node.certifying.pauses import Pauses

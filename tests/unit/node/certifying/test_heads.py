@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
-from tests.unit.client.looped import looped
+from tests.support.client.looped import looped
 from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.consortium.heads.world import Branch, name_of, signed, witnesses
+from tests.support.client.looped import looped, until
+from tests.support.consortium.witnesses import Branch, name_of, signed, witnesses
+from tests.support.walks.virtual_time import virtual_time
 from tests.unit.node.certifying.heads_network import Network, node_id
-from tests.walks.virtual_time import virtual_time
 from twinledger.node.certifying.heads import encode_head
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
 
-from tests.unit.consortium.heads.world import ORIGIN, Branch, Honest, signed, witnesses
+from tests.support.consortium.witnesses import ORIGIN, Branch, Honest, signed, witnesses
 from twinledger.consortium.witnesses import certify
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.certifying.queries import HeadQueries

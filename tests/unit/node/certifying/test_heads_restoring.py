@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.proofs.world import World
+from tests.support.proofs.world import World
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import witness_set
 from twinledger.node.certifying.restoring import open_changes

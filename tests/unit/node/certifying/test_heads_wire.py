@@ -1,6 +1,6 @@
 """Signed heads are decoded as they were encoded."""
 
-from tests.unit.consortium.heads.world import ORIGIN, Branch, signed
+from tests.support.consortium.witnesses import ORIGIN, Branch, signed
 from twinledger.node.certifying.heads import decode_heads, encode_head
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 

@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
+from tests.support.walks.virtual_time import virtual_time
 from tests.unit.node.certifying.heads_network import Network
-from tests.walks.virtual_time import virtual_time
 from twinledger.consortium.heads.signing import MAX_BATCH
 from twinledger.node.certifying.pauses import PAUSE_S, Pauses
 from twinledger.node.peers.coalescing import HURRY_S

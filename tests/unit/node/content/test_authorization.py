@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, revoke
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import admit, revoke
 from twinledger.client import operations as op
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium

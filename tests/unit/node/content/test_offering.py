@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.execution.chain import Chain
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.execution.chain import Chain
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName

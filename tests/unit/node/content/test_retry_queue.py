@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.unit.client.looped import looped, until
+from tests.support.client.looped import looped, until
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.content import retry_queue as module
 from twinledger.node.content.retry_queue import RetryQueue

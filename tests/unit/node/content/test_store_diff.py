@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import UTILITY, Chain, signer
+from tests.support.execution.chain import UTILITY, Chain, signer
 from twinledger.client import operations as op
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.names import TwinId

@@ -4,8 +4,8 @@ import asyncio
 import ssl
 from pathlib import Path
 
-from tests.transport_keys import credential
-from tests.unit.client.looped import looped, until
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.looped import looped, until
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential
 from twinledger.devnet.creation import HOST, free_ports

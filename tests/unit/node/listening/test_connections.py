@@ -11,8 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code
 from twinledger.node.listening import connections as connections_module

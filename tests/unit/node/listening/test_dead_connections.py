@@ -7,7 +7,7 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.unit.client.looped import looped
+from tests.support.client.looped import looped
 from twinledger.credentials import channels
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.node.listening import ports

@@ -17,9 +17,9 @@ from typing import Any, cast
 import grpc
 import pytest
 
-from tests.memory import peak_memory
-from tests.transport_keys import credential
-from tests.unit.ledger.refusals import refused
+from tests.support.certificates.transport_keys import credential
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.memory import peak_memory
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential, open_channel
 from twinledger.devnet.creation import HOST, free_ports
@@ -34,7 +34,7 @@ AT_ONCE = 16
 SERVER = """
 import asyncio, itertools
 from functools import partial
-from tests.transport_keys import credential
+from tests.support.certificates.transport_keys import credential
 from twinledger.credentials.certificates import to_pem
 from twinledger.node.listening import ports
 from twinledger.node.listening.connections import Port

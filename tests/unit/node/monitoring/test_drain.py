@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.led import BEFORE, ME, Led
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.led import BEFORE, ME, Led
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId

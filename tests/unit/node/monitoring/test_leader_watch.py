@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.node.led import BEFORE, ME, Led
+from tests.support.node_parts.led import BEFORE, ME, Led
 from twinledger.consensus import Configuration, Heartbeat, Index, NodeId, Term
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.monitoring.leader_watch import (

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.led import BEFORE, ME, Led
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.led import BEFORE, ME, Led
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, Node
 from twinledger.ledger.canonical import encode

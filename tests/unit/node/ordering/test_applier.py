@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import TIME_US, Chain
-from tests.unit.client.looped import looped, until
-from tests.unit.execution.chain import replace_effect
-from tests.unit.node.callbacks import ignore
+from tests.support.client.looped import looped, until
+from tests.support.execution.chain import replace_effect
+from tests.support.node_parts.callbacks import ignore
 from twinledger.client import operations as op
 from twinledger.consensus import Entry, EntryKind, Index, Term, make_entry
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS

@@ -1,6 +1,6 @@
 """A banned leader is neither elected nor followed for a while, unless nobody else leads."""
 
-from tests.unit.node.led import BEFORE, ME
+from tests.support.node_parts.led import BEFORE, ME
 from twinledger.consensus import Heartbeat, Index, NodeId, PreVoteRequest, Term, VoteResponse
 from twinledger.node.ordering.bans import LeaderBans
 

@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.node.ordering.test_proposer import Leader
-from tests.unit.node.ordering.test_submission import CALLER, world
+from tests.support.client.looped import looped, until
+from tests.support.node_parts.ordering import CALLER, Leader, world
 from twinledger.node.ordering import proposer as bursts
 from twinledger.node.ordering.proposer import WAITS_MAX, Burst
 

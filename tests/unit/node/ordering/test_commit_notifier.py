@@ -3,7 +3,7 @@
 import asyncio
 from functools import partial
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.consortium.recovery.drafting import recovery
-from tests.unit.ledger.refusals import refused
+from tests.support.consortium.drafting import recovery
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import Configuration, Index, NodeId, Verdict
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.ordering.reconfiguration import ConfigurationCheck

@@ -3,15 +3,14 @@
 import asyncio
 import threading
 import tracemalloc
-from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
-from functools import partial
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
 import pytest
 
-from tests.unit.execution.chain import Chain
-from tests.unit.ledger.wire import set_, update
+from tests.support.execution.chain import Chain
+from tests.support.ledger.wire import set_, update
+from tests.support.node_parts.ordering import Waiting
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
@@ -74,21 +73,6 @@ def test_a_transaction_that_is_slow_to_parse_is_parsed_in_a_thread(prepared_now,
     assert not prepared_now
     threads.work()
     assert prepared_now == large
-
-
-class Waiting(Executor):
-    """Does what it is given when it is told to."""
-
-    def __init__(self) -> None:
-        self.given: list[Callable[[], object]] = []
-
-    def submit(self, function, /, *given, **named):
-        self.given.append(partial(function, *given, **named))
-        return Future()
-
-    def work(self) -> None:
-        while self.given:
-            self.given.pop(0)()
 
 
 def test_a_heavy_submitter_delays_neither_other_callers_nor_blocks(prepared_now):

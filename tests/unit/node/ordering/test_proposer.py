@@ -6,8 +6,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.node.led import BEFORE, Led
+from tests.support.client.looped import looped, until
+from tests.support.node_parts.led import BEFORE, Led
+from tests.support.node_parts.ordering import Leader
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
@@ -165,23 +166,6 @@ def test_a_transaction_whose_forward_timed_out_is_not_proposed_twice_by_the_next
         forwarding.cancel()
 
     asyncio.run(story())
-
-
-class Leader:
-    """The other node; it answers each batch with what `refuse` makes of it."""
-
-    def __init__(self, node: Led, refuse: Callable[[list[bytes]], list[ForwardRefusal]]) -> None:
-        self.batches: list[list[bytes]] = []
-        self._refuse = refuse
-        node.pool.max_transactions = node.pool.max_bytes = 20_000
-        node.pool.now_s = lambda: self.now_s
-        self.now_s = 1.0
-        node.take_block(b"one")
-        node.replica.transport.peers[BEFORE] = self  # type: ignore[assignment]
-
-    async def forward(self, raws: list[bytes]) -> list[ForwardRefusal]:
-        self.batches.append(raws)
-        return self._refuse(raws)
 
 
 async def forwarded(node: Led) -> None:

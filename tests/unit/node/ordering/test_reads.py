@@ -4,8 +4,8 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import Index, NotLeader, ReadsFull
 from twinledger.ledger.errors import Code
 from twinledger.node.ordering.reads import ReadHeights

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
 
-from tests.unit.consortium.governed import World, remove
+from tests.support.consortium.governed import World, remove
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY

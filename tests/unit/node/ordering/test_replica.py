@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.consensus.cluster import quorum_proof
-from tests.unit.node.callbacks import peer_callbacks, replica_callbacks
-from tests.unit.node.empty_log import GENESIS, EmptyLog
+from tests.support.client.looped import looped, until
+from tests.support.consensus.cluster import quorum_proof
+from tests.support.node_parts.callbacks import peer_callbacks, replica_callbacks
+from tests.support.node_parts.empty_log import GENESIS, EmptyLog
 from twinledger.consensus import (
     Append,
     Configuration,

@@ -10,8 +10,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from scripts.benchmark.chain import ADMIN
-from tests.unit.client.looped import looped
-from tests.unit.node.ordering.test_submission import CALLER, World, world
+from tests.support.client.looped import looped
+from tests.support.node_parts.ordering import CALLER, World, world
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, NodeId
 from twinledger.execution.results import Block

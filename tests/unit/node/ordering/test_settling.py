@@ -6,8 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.unit.execution.chain import Chain, signer
-from tests.unit.ledger.wire import create
+from tests.support.execution.chain import Chain, signer
+from tests.support.ledger.wire import create
 from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS

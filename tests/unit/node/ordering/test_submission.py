@@ -2,82 +2,26 @@
 
 import asyncio
 import time
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from scripts.benchmark.chain import ADMIN, TIME_US, Chain
-from tests.unit.client.looped import looped
-from tests.unit.node.led import BEFORE, ME, Led
-from twinledger.client import operations as op
+from scripts.benchmark.chain import ADMIN, TIME_US
+from tests.support.client.looped import looped
+from tests.support.node_parts.led import BEFORE, ME
+from tests.support.node_parts.ordering import CALLER, world
 from twinledger.consensus import EntryKind, Heartbeat, Index, NodeId, Term
-from twinledger.execution.step import limits_of
 from twinledger.execution.transaction import parse
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.transaction import Signer, TransactionId, sign
+from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering import submission as admission
 from twinledger.node.ordering.fair_queue import Account
-from twinledger.node.ordering.preparation import Preparation
-from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.screening import Screening
-from twinledger.node.ordering.submission import Expired, Locating, Submission, Waiting
+from twinledger.node.ordering.submission import Expired, Locating, Waiting
 from twinledger.storage.chain.records import Location
-
-CALLER = Account("a", "a/device")
-
-
-@dataclass
-class World:
-    chain: Chain
-    node: Led
-    submission: Submission
-
-    def transaction(self, twin: str, by: Signer = ADMIN, lifetime_s: int = 60) -> bytes:
-        expires_at_us = time.time_ns() // 1000 + lifetime_s * 1_000_000
-        salt = twin.encode().ljust(16, b"\0")
-        return sign(self.chain.genesis.chain_id, [by], [op.create_twin(twin)], expires_at_us, salt)
-
-    def parties(self, *raws: bytes) -> set[Any]:
-        """Whom transactions that wait are counted for."""
-        limits = self.chain.genesis.limits
-        waiting = [self.node.pool.get(parse(raw, limits).id) for raw in raws]
-        return {pending.account.party for pending in waiting if pending is not None}
-
-
-@contextmanager
-def world(folder: Path) -> Iterator[World]:
-    chain, node = Chain.create(folder / "data"), Led()
-    store = chain.stores.chain
-    with ThreadPoolExecutor(1) as thread:
-        preparation = Preparation(thread, lambda: limits_of(store), chain.genesis.chain_id)
-        screening = Screening(
-            chain=store,
-            pool=node.pool,
-            preparation=preparation,
-            notifier=node.notifier,
-            replica=node.replica,
-            reads=ReadHeights(node.replica),
-        )
-        submission = Submission(
-            chain=store,
-            pool=node.pool,
-            preparation=preparation,
-            notifier=node.notifier,
-            proposer=node.proposer,
-            screening=screening,
-            limits=lambda: limits_of(store),
-            block_time_us=0,
-            refusing=lambda: None,
-        )
-        yield World(chain, node, submission)
-    chain.close()
 
 
 @looped

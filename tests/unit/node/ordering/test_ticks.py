@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.node.led import Led
+from tests.support.client.looped import looped
+from tests.support.node_parts.led import Led
 
 
 @pytest.mark.parametrize(

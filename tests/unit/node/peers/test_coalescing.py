@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from tests.walks.virtual_time import virtual_time
+from tests.support.walks.virtual_time import virtual_time
 from twinledger.consensus import (
     Append,
     AppendAccepted,

@@ -7,46 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.node.declared import DECLARED
-from twinledger import consensus
+from tests.support.node_parts.declared import DECLARED
+from tests.support.node_parts.peer_messages import (
+    GENESIS,
+    MESSAGES,
+    ONE_APPEND,
+    c,
+)
 from twinledger.node.peers import consensus_wire
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ConsensusMessage, ExchangeRequest
-
-# Numbers and names stand here without their NewTypes, which the wire does not know either.
-c: Any = consensus
-GENESIS = bytes(range(32))
-FIRST = c.make_entry(GENESIS, 8, 3, c.EntryKind.BLOCK, b"")
-SECOND = c.make_entry(
-    FIRST.hash, 9, 3, c.EntryKind.CONFIGURATION, c.Configuration(("a", "b")).encode()
-)
-ENDS = ("a", "b", 7)
-CONSENTS = c.QuorumProof(7, "a", False, (("a", b"one"), ("b", b"another")))
-VOTES = c.QuorumProof(7, "a", True, ())
-
-ONE_APPEND = c.Append(*ENDS, 7, 2, GENESIS, (FIRST, SECOND), 6)
-MESSAGES: list[Any] = [
-    c.PreVoteRequest(*ENDS, 5, 4),
-    c.PreVoteRequest(*ENDS, 5, 4, VOTES, b"order"),
-    c.PreVoteResponse(*ENDS, True, b"signature"),
-    c.PreVoteResponse(*ENDS, False),
-    c.VoteRequest(*ENDS, 0, 0),
-    c.VoteRequest(*ENDS, 5, 4, CONSENTS),
-    c.VoteResponse(*ENDS, False),
-    c.VoteResponse(*ENDS, True, b"signature"),
-    ONE_APPEND,
-    c.Append(*ENDS, 0, 0, GENESIS, (), 0),
-    c.AppendAccepted(*ENDS, 0),
-    c.AppendRejected(*ENDS, 4, 3, 2),
-    c.Heartbeat(*ENDS, 0, 0),
-    c.Heartbeat(*ENDS, 0, 0, VOTES),
-    c.HeartbeatResponse(*ENDS, 12),
-    c.StaleTerm(*ENDS, CONSENTS),
-    c.TimeoutNow(*ENDS, b"order"),
-    c.SnapshotOffer(*ENDS, c.Snapshot(9, 3, GENESIS, c.Configuration(("a",)), GENESIS)),
-    c.SnapshotStatus(*ENDS, 9),
-    c.ReadRequest(*ENDS, bytes(16)),
-    c.ReadResponse(*ENDS, bytes(16), 0),
-]
 
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda m: type(m).__name__)

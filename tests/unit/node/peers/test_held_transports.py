@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.certificates import check

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.strange_certificates import STRANGE
-from tests.transport_keys import credential
+from tests.support.certificates.strange_certificates import STRANGE
+from tests.support.certificates.transport_keys import credential
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.certificates import to_der, to_pem

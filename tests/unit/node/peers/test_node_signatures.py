@@ -5,7 +5,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.transport_keys import credential
+from tests.support.certificates.transport_keys import credential
 from twinledger.consensus import NodeId, Term
 from twinledger.consensus.quorum_proof import Statement, statement
 from twinledger.consortium.nodes import Node, NodeCertificate

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.callbacks import peer_callbacks
-from tests.unit.node.calls.test_cpu_quota import Clock
-from tests.unit.node.reading import new_readers
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.callbacks import peer_callbacks
+from tests.support.node_parts.clock import Clock
+from tests.support.node_parts.reading import new_readers
 from twinledger.consensus import (
     EntryKind,
     HeartbeatResponse,

@@ -12,11 +12,11 @@ import grpc
 import pytest
 from google.protobuf.message import DecodeError
 
-from tests.strange_certificates import STRANGE
-from tests.transport_keys import credential
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.callbacks import peer_callbacks
+from tests.support.certificates.strange_certificates import STRANGE
+from tests.support.certificates.transport_keys import credential
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.callbacks import peer_callbacks
 from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code
 from twinledger.node.clock import Clock

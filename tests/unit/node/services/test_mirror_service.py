@@ -10,10 +10,9 @@ from typing import Any, cast
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain, witness_key
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.reading import new_readers
-from tests.unit.node.services.test_watching import AUDITOR
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.reading import AUDITOR, new_readers
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.ledger.block import encode_body

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.looped import looped, until
-from tests.unit.node.reading import a_caller, new_readers
+from tests.support.client.looped import looped, until
+from tests.support.node_parts.reading import a_caller, new_readers
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import ledger_service
 from twinledger.node.services.ledger_service import LedgerService

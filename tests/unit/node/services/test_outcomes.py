@@ -8,8 +8,8 @@ from typing import Any, cast
 import pytest
 
 from scripts.benchmark.chain import TIME_US, Chain
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.ledger.block import encode_body

@@ -12,10 +12,9 @@ from typing import Any, cast
 import pytest
 
 from scripts.benchmark.chain import ADMIN
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.ordering.test_preparation import Waiting
-from tests.unit.node.ordering.test_submission import World, world
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.ordering import Waiting, World, world
 from twinledger.consensus import EntryKind
 from twinledger.execution.prepare import prepare
 from twinledger.ledger.block import encode_body

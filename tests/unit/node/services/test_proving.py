@@ -2,137 +2,32 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, batch, create, put_rule, record, relate, set_, update
-from tests.unit.proofs.world import Book, witness_key
-from tests.unit.storage.chain.test_twin_proofs import StoredState
-from tests.unit.storage.writing import chain as entries
-from tests.unit.storage.writing import persist
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import admit, batch, create, put_rule, record, relate, set_, update
+from tests.support.proofs.stored_ledger import (
+    DEVICE,
+    OTHER,
+    SECRET,
+    Ledger,
+)
 from twinledger.client import Question, operations
 from twinledger.client import proofs as ask
-from twinledger.consortium.identities import find_identity
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.storing import find_endorsement
-from twinledger.consortium.witnesses import Certificate, certify, witness_set
-from twinledger.execution.results import Execution
-from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.node.calls.authentication import Authenticator, Caller
-from twinledger.node.calls.methods import Audience
-from twinledger.node.certifying.heads import Heads
-from twinledger.node.clock import Clock
-from twinledger.node.services.proving import Proving
 from twinledger.proofs import light_client
-from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.verify import verify
-from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.twins.access_rules import Permission
-from twinledger.v1 import ledger_service_pb2 as pb
 
-DEVICE, OTHER = signer("maker/sensor"), signer("maker/other")
 AUDITOR = signer("maker/auditor")
 RULE = (Permission.READ, Permission.WRITE)
-SECRET = b"s3cret"
-HIDDEN = b"vault-1"
-
-
-class StoredBodies(StoredState):
-    """Keeps the blocks' bodies as well: proofs of transactions need them."""
-
-    payload: bytes = b""
-
-    def take(self, execution: Execution) -> None:
-        if execution.header.height:
-            self.log.write(persist(*entries(self.log, [self.payload])))
-        self.store.apply(execution)
-        self.leaves |= {key: value for key, value in execution.writes.items() if value is not None}
-
-
-@dataclass
-class Ledger(Chain):
-    """One node's stores, certified up to their newest block, and its proving."""
-
-    folder: Path
-    ids: list[bytes] = field(default_factory=list)
-
-    def __post_init__(self) -> None:
-        super().__init__()
-        self.stored = self.state = StoredBodies(self.folder, self.genesis.chain_id)
-        self.state.take(self.newest)
-
-    def commit(self, *operations: Any, by: Signer = UTILITY) -> bytes:
-        """One transaction in a block of its own, which must have its effect; returns its id."""
-        raw = self.sign(*operations, by=[by])
-        self.stored.payload = self.payload(raw)
-        (receipt,) = self.append(raw)
-        assert receipt.outcome == "COMMITTED"
-        return parse(raw, self.genesis.limits).id
-
-    @property
-    def certificate(self) -> Certificate:
-        consortium = Consortium.decode(self.state.leaves[CONSORTIUM_KEY])
-        proofs = ChainProofs(self.stored.store)
-        origin = origin_of(self.genesis.chain_id, consortium.epoch)
-        head = Checkpoint(origin, proofs.size, proofs.history_root(proofs.size))
-        witnesses = witness_set(consortium)
-        signed = [
-            cosign(witness_key(each.name.partition("/")[2]), each.name, head, START_US // 10**6)
-            for each in witnesses.witnesses
-        ]
-        return certify(witnesses, head, signed)
-
-    def ask(
-        self,
-        who: Signer,
-        question: Question,
-        certificate: Certificate | None = None,
-        under_size: int = 0,
-    ) -> Claim:
-        """The claim of the answer, which must hold, and hold nothing hidden from a device.
-
-        The newest certificate that the node knows is one of its newest block unless it is named.
-        """
-        message = question.to_message(0)
-        message.under_size = under_size
-        raw = self.answer(who, message, certificate).bundle
-        verify(raw, self.genesis.chain_id)
-        if who in (DEVICE, OTHER):
-            assert SECRET not in raw
-            assert HIDDEN not in raw
-        return Bundle.decode(raw).claim
-
-    def answer(
-        self, who: Signer, message: pb.ProveRequest, certificate: Certificate | None = None
-    ) -> pb.ProveResponse:
-        """What the node answers; the newest certificate that it knows is of its newest block."""
-        store = self.stored.store
-        authenticator = Authenticator(
-            store, self.genesis.chain_id, "utility-1", "utility", Clock(lambda: START_US)
-        )
-        record = find_identity(store, who.identity)
-        assert record is not None
-        heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
-        paths = ChangePaths(Book([], []), self.genesis.body, partial(find_endorsement, store))
-        return Proving(store, heads, paths).prove(
-            message, Caller(authenticator, record, Audience.PER_CALLER)
-        )
 
 
 @pytest.fixture(scope="module")

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.unit.client.looped import looped
-from tests.unit.ledger.refusals import refused
+from tests.support.client.looped import looped
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 from twinledger.node.services.watchers import Watchers
 

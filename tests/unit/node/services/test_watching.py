@@ -5,18 +5,15 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import aclosing
 from math import inf
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.client.looped import looped, until
-from tests.unit.ledger.refusals import refused
-from tests.unit.node.reading import new_readers, sender
+from tests.support.client.looped import looped, until
+from tests.support.ledger.refusals import refused
+from tests.support.node_parts.reading import AUDITOR, new_readers
 from twinledger.ledger.errors import Code
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
@@ -24,16 +21,6 @@ from twinledger.node.services.updates import Updates, stored_updates
 from twinledger.node.services.watchers import Watchers
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.v1 import twin_service_pb2 as pb
-
-AUDITOR: Any = SimpleNamespace(
-    sender=sender(),
-    record=SimpleNamespace(
-        identity=IdentityName("utility/auditor"), member="utility", role=Role.AUDITOR
-    ),
-    recheck=lambda: None,
-    now_us=lambda: 0,
-)
-"""Reads everything."""
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ from typing import Any
 import plyvel
 import pytest
 
-from tests.unit.storage.executing import Node, transaction_id
-from tests.unit.storage.power import Edit, PowerSupply, flip_bit, newest, put, removed
-from tests.unit.storage.writing import create_log
+from tests.support.storage.executing import Node, transaction_id
+from tests.support.storage.power import Edit, PowerSupply, flip_bit, newest, put, removed
+from tests.support.storage.writing import create_log
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.storage.chain.records import APPLIED_KEY, header_key, receipts_key

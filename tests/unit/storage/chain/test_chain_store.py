@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.storage.executing import Node, execution, genesis, receipt, transaction_id
-from tests.unit.storage.writing import create_log, open_log
+from tests.support.ledger.refusals import refused
+from tests.support.storage.executing import Node, execution, genesis, receipt, transaction_id
+from tests.support.storage.writing import create_log, open_log
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import StateReader
 from twinledger.ledger.errors import Code, LedgerError

@@ -7,10 +7,10 @@ from pathlib import Path
 import plyvel
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.trees import naive_state_root
-from tests.unit.storage.executing import Node
-from tests.unit.storage.power import Edit, put, removed
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.trees import naive_state_root
+from tests.support.storage.executing import Node
+from tests.support.storage.power import Edit, put, removed
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.history_proof import verify_consistency, verify_inclusion
 from twinledger.ledger.trees.history_tree import SubtreeId

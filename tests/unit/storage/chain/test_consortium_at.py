@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from scripts.benchmark.chain import Chain
-from tests.unit.ledger.refusals import refused
+from tests.support.ledger.refusals import refused
 from twinledger.consensus import Configuration, EntryKind, NodeId
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.errors import Code

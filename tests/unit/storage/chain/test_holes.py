@@ -7,7 +7,7 @@ import plyvel
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.storage.power import newest
+from tests.support.storage.power import newest
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain import holes, store

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.storage.executing import Node
+from tests.support.storage.executing import Node
 from twinledger.storage.chain.store import ParentState
 from twinledger.storage.disk.failure import OutOfFiles
 

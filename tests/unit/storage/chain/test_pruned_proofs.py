@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, Chain, witness_key
-from tests.unit.maintenance.auditing.test_audit_from_snapshot import joined, pruned
+from tests.support.storage.snapshots import joined, pruned
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import certify, witness_set

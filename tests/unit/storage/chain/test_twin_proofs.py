@@ -7,85 +7,30 @@ from pathlib import Path
 import plyvel
 import pytest
 
-from tests.unit.execution.chain import UTILITY, Chain, MemoryState
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, delete, relate, set_, unrelate, update
-from tests.unit.storage.power import Edit, put, removed
-from tests.unit.storage.writing import chain as entries
-from tests.unit.storage.writing import persist
-from tests.unit.twins.naive import naive_leaves, naive_whole_root
-from twinledger.execution.results import Execution
+from tests.support.execution.chain import UTILITY, Chain
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import create, delete, relate, set_, unrelate, update
+from tests.support.proofs.stored_ledger import KEPT, StoredState
+from tests.support.reference.naive import naive_leaves, naive_whole_root
+from tests.support.storage.power import Edit, put, removed
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
 from twinledger.ledger.trees.state_tree_page import (
     EMPTY_PAGE,
-    Page,
-    PageKey,
     encode_page,
     page_key,
 )
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import PAGE_PREFIX, STATE_PREFIX, replaced_key
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.log.store import LogStore
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
 from twinledger.v1.operation_pb2 import Operation
 
-KEPT = 6
 TWINS = ["a", "b", "c"]
 PATHS = ["x", "y/1", "y/2", "z"]
 State = dict[bytes, bytes]
-
-
-class StoredState(MemoryState):
-    """A state that is kept in memory for comparison, and read from the disk."""
-
-    def __init__(self, folder: Path, genesis_hash: bytes) -> None:
-        super().__init__()
-        self._folder = folder
-        self._genesis_hash = genesis_hash
-        if not (folder / "log").exists():
-            LogStore.create(folder / "log", folder / "log.marker", genesis_hash)
-            ChainStore.create(folder / "chain")
-        self.open()
-
-    def open(self) -> None:
-        folder = self._folder
-        self.log = LogStore.open(folder / "log", folder / "log.marker", self._genesis_hash)
-        self.store = ChainStore.open(folder / "chain", self.log, kept_heights=KEPT)
-
-    def close(self) -> None:
-        self.store.close()
-        self.log.close()
-
-    def get(self, key: bytes) -> bytes | None:
-        return self.store.get(key)
-
-    def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        return self.store.scan(prefix)
-
-    def tally(self, key: bytes) -> int:
-        return self.store.tally(key)
-
-    def seen(self, transaction_id: TransactionId) -> bool:
-        return self.store.seen(transaction_id)
-
-    def tree_page(self, key: PageKey) -> Page:
-        return self.store.tree_page(key)
-
-    def take(self, execution: Execution) -> None:
-        if execution.header.height:
-            self.log.write(persist(*entries(self.log, [b"body"])))
-        self.store.apply(execution)
-        for key, value in execution.writes.items():
-            if value is None:
-                self.leaves.pop(key, None)
-            else:
-                self.leaves[key] = value
 
 
 class Ledger(Chain):

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
 
-from tests.unit.storage.power import flip_bit, newest, shorten
-from tests.unit.storage.writing import create_log, open_log
+from tests.support.storage.power import flip_bit, newest, shorten
+from tests.support.storage.writing import create_log, open_log
 from twinledger.consensus import (
     Entry,
     EntryKind,

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.consensus.cluster import quorum_proof
+from tests.support.consensus.cluster import quorum_proof
 from tests.unit.storage.conformance.stores import OnLevelDB, RefusedError, Simulated, Store, Tail
 from twinledger.consensus import (
     Configuration,

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.storage.content.items import CHAIN_ID, files_in, flip, sample
+from tests.support.ledger.refusals import refused
+from tests.support.storage.items import CHAIN_ID, files_in, flip, sample
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId

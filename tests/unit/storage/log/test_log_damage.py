@@ -6,8 +6,8 @@ from pathlib import Path
 import plyvel
 import pytest
 
-from tests.unit.storage.power import Edit, flip_bit, newest
-from tests.unit.storage.writing import append, create_log, open_log, persist, vote
+from tests.support.storage.power import Edit, flip_bit, newest
+from tests.support.storage.writing import append, create_log, open_log, persist, vote
 from twinledger.consensus import EntryKind, Index, Term, entry_hash, make_entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.log.records import (

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.storage.writing import (
+from tests.support.ledger.refusals import refused
+from tests.support.storage.writing import (
     GENESIS_HASH,
     append,
     chain,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.storage.power import flip_bit
+from tests.support.storage.power import flip_bit
 from twinledger.consensus import Index, Term
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.log.marker import Mark, Marker

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.twins.models.build import (
+from tests.support.ledger.refusals import refused
+from tests.support.twins.build import (
     Schema,
     array,
     command,

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.ledger.refusals import refused
-from tests.unit.twins.models.build import (
+from tests.support.ledger.refusals import refused
+from tests.support.twins.build import (
     Schema,
     array,
     compiled,

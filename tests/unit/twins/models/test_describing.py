@@ -1,6 +1,6 @@
 """Models are described completely, in bounded size, and their texts cannot forge output."""
 
-from tests.unit.twins.models.build import (
+from tests.support.twins.build import (
     array,
     command,
     component,

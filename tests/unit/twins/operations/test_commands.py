@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, signer
-from tests.unit.execution.test_second_implementation import Both
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, Chain, signer
+from tests.support.ledger.wire import (
     admit,
     create,
     migrate,
@@ -14,8 +13,9 @@ from tests.unit.ledger.wire import (
     revoke,
     transfer,
 )
-from tests.unit.twins.content import commands
-from tests.unit.twins.models.build import command, component, model, prop
+from tests.support.reference.comparison import Both
+from tests.support.twins.build import command, component, model, prop
+from tests.support.twins.content import commands
 from twinledger.client import Operation, Value
 from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.ledger.limits import DAY_US

@@ -5,12 +5,10 @@ from itertools import count
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.execution.hostile import founded, voting
-from tests.unit.execution.second_implementation import is_content
-from tests.unit.execution.test_second_implementation import Both
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.execution.hostile import founded, voting
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import (
     admit,
     create,
     delete,
@@ -21,7 +19,9 @@ from tests.unit.ledger.wire import (
     set_,
     update,
 )
-from tests.unit.twins.models.build import model, prop
+from tests.support.reference.comparison import Both
+from tests.support.reference.second_implementation import is_content
+from tests.support.twins.build import model, prop
 from twinledger.client.operations import erase_content, put_content, register_model, share_content
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import Twin

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import UTILITY, Chain, signer
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import UTILITY, Chain, signer
+from tests.support.ledger.wire import (
     admit,
     create,
     delete,

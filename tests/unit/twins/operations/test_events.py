@@ -1,8 +1,8 @@
 """Events of twins, as both implementations of the ledger execute them."""
 
-from tests.unit.execution.chain import MAKER, Chain
-from tests.unit.execution.test_second_implementation import Both
-from tests.unit.ledger.wire import create, put_rule, retire
+from tests.support.execution.chain import MAKER, Chain
+from tests.support.ledger.wire import create, put_rule, retire
+from tests.support.reference.comparison import Both
 from twinledger.client.operations import raise_event
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.names import IdentityName

@@ -4,9 +4,9 @@ from hashlib import sha256
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain
-from tests.unit.ledger.wire import create, relate, retire, set_, unrelate, update
-from tests.unit.twins.content import properties
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain
+from tests.support.ledger.wire import create, relate, retire, set_, unrelate, update
+from tests.support.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.ledger.wire import (
     admit,
     batch,
     create,
@@ -18,8 +18,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.content import properties
-from tests.unit.twins.models.build import array, model, prop, relationship, telemetry
+from tests.support.twins.build import array, model, prop, relationship, telemetry
+from tests.support.twins.content import properties
 from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.names import TwinId

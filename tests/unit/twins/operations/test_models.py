@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import (
     admit,
     create,
     delete,
@@ -17,8 +17,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins import content
-from tests.unit.twins.models.build import array, command, component, enum, model, prop, relationship
+from tests.support.twins import content
+from tests.support.twins.build import array, command, component, enum, model, prop, relationship
 from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.unit.ledger.wire import (
+from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.ledger.wire import (
     admit,
     create,
     delete_rule,

@@ -6,10 +6,18 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import START_US, Chain
-from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, delete, increment, put_rule, put_sign_off, set_, update
-from tests.unit.twins.content import properties
+from tests.support.execution.chain import START_US, Chain
+from tests.support.ledger.refusals import refused
+from tests.support.ledger.wire import (
+    create,
+    delete,
+    increment,
+    put_rule,
+    put_sign_off,
+    set_,
+    update,
+)
+from tests.support.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS

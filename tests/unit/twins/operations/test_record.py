@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
-from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
-from tests.unit.twins import content
-from tests.unit.twins.models.build import array, enum, model, prop, telemetry
+from tests.support.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
+from tests.support.ledger.wire import admit, batch, create, put_rule, record, retire
+from tests.support.twins import content
+from tests.support.twins.build import array, enum, model, prop, telemetry
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US

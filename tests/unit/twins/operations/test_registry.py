@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.client.test_loading import loaded_by
-from tests.unit.ledger.refusals import refused
+from tests.support.imports import loaded_by
+from tests.support.ledger.refusals import refused
 from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.errors import Code
 from twinledger.twins.operations.kind import TwinOperationKind

@@ -6,9 +6,10 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from tests.unit.twins.rules.second_evaluator import Tree
+from tests.support.reference.second_evaluator import Tree
 from twinledger.compiled import FORM
 from twinledger.ledger.canonical import Timestamp, encode
+from twinledger.rule_text import parse_expression
 from twinledger.twins.rules.evaluating import (
     MAX_STEPS,
     MISSING,
@@ -17,7 +18,7 @@ from twinledger.twins.rules.evaluating import (
     OutOfSteps,
     evaluate,
 )
-from twinledger.twins.rules.expressions import node_from_canonical
+from twinledger.twins.rules.expressions import node_from_canonical, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS
 
 NOW_US = 1_800_000_000_000_000
@@ -177,6 +178,21 @@ def digest(count: int) -> str:
         kind, value, steps = outcome(*case)
         hashed.update(encode([kind, value, steps]))
     return hashed.hexdigest()
+
+
+TWIN: dict[str, Any] = {
+    "reported/least": -(2**63),
+    "reported/serviced": Timestamp(NOW_US - 721 * 3_600_000_000),
+    "reported/far": Timestamp(2**63 - 1),
+    "reported/text": "secret.." * 20,
+    "reported/items": list(range(200)),
+    "reported/unsorted": {"😀": 1, "\uffff": 2, "a": 3},
+}
+
+
+def value_of(text: str, meter: Meter | None = None) -> Any:
+    node = read_expression(parse_expression(text))
+    return evaluate(node, lambda path: TWIN.get(path, MISSING), NOW_US, meter or Meter())
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import require_compiled
-from tests.lengths import endurance, only_full
-from tests.unit.twins.rules import second_evaluator
+from tests.support.lengths import endurance, only_full
+from tests.support.reference import second_evaluator
 from tests.unit.twins.rules.generated_expressions import NOW_US, cases, digest, outcome
 from twinledger.compiled import FORM
 from twinledger.ledger.canonical import encode

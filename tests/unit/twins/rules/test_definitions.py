@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.unit.execution.chain import Chain
-from tests.unit.execution.rule_traffic import RULES
-from tests.unit.execution.ruling import definition
-from tests.unit.ledger.refusals import refused
+from tests.support.execution.chain import Chain
+from tests.support.execution.rule_traffic import RULES
+from tests.support.execution.ruling import definition
+from tests.support.ledger.refusals import refused
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code
 from twinledger.twins.rules.definitions import definition_from_canonical, read_definition

@@ -4,32 +4,17 @@ from typing import Any
 
 import pytest
 
-from tests.unit.twins.rules.generated_expressions import NOW_US
-from twinledger.ledger.canonical import Timestamp, encode
+from tests.unit.twins.rules.generated_expressions import value_of
+from twinledger.ledger.canonical import encode
 from twinledger.rule_text import parse_expression
 from twinledger.twins.rules.evaluating import (
     MAX_STEPS,
-    MISSING,
     EvaluationError,
     Meter,
     OutOfSteps,
     evaluate,
 )
 from twinledger.twins.rules.expressions import read_expression
-
-TWIN: dict[str, Any] = {
-    "reported/least": -(2**63),
-    "reported/serviced": Timestamp(NOW_US - 721 * 3_600_000_000),
-    "reported/far": Timestamp(2**63 - 1),
-    "reported/text": "secret.." * 20,
-    "reported/items": list(range(200)),
-    "reported/unsorted": {"😀": 1, "\uffff": 2, "a": 3},
-}
-
-
-def value_of(text: str, meter: Meter | None = None) -> Any:
-    node = read_expression(parse_expression(text))
-    return evaluate(node, lambda path: TWIN.get(path, MISSING), NOW_US, meter or Meter())
 
 
 @pytest.mark.parametrize(

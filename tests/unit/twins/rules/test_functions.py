@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.twins.rules.generated_expressions import flat, outcome
-from tests.unit.twins.rules.second_evaluator import Tree
-from tests.unit.twins.rules.test_evaluating import value_of
+from tests.support.reference.second_evaluator import Tree
+from tests.unit.twins.rules.generated_expressions import flat, outcome, value_of
 from twinledger.rule_text import parse_expression
 from twinledger.twins.rules.expressions import node_from_canonical, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS, Function

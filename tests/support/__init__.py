@@ -1,0 +1,8 @@
+"""What the tests of several folders share, by topic. Each subfolder says what it holds.
+
+No test imports another test. A module that only one folder uses stays beside its tests; once a
+second folder needs it, it moves here. Nothing here imports from a folder of tests.
+
+``lengths`` sizes a test by the length of the run, ``readings`` names the real sensor data, and
+``imports`` tells which modules a program loads.
+"""

@@ -1,0 +1,1 @@
+"""Clients in Python and JavaScript that use the wire formats without the SDK."""

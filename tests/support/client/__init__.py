@@ -1,0 +1,5 @@
+"""What tests of the SDK run against.
+
+``fake_node`` is a scriptable gRPC server, and ``proving_node`` adds proofs to it. ``clock`` moves
+the SDK's time, and ``looped`` runs a test that is a coroutine.
+"""

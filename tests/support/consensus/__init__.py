@@ -1,0 +1,1 @@
+"""A cluster of consensus cores that a test drives by hand."""

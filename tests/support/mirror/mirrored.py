@@ -1,0 +1,83 @@
+"""A chain in memory whose blocks go into a real database.
+
+`database_url` (tests/support/servers/postgres.py) gives a test an empty database of each kind.
+For a wider scope:
+
+    @pytest.fixture(scope="module", params=DATABASES)
+    def mirrored(request):
+        with Mirrored(empty_database(request, request.param)) as mirrored:
+            yield mirrored
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Self
+
+from tests.support.execution.chain import SECOND_US, UTILITY, Chain, Judged
+from twinledger.execution.results import Execution
+from twinledger.ledger.transaction import Signer
+from twinledger.mirror.database.blocks import Body, CertifiedBlock
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.writing import Writer
+from twinledger.v1.operation_pb2 import Operation
+
+
+def certified(execution: Execution) -> CertifiedBlock:
+    """Returns an executed block as the mirror would get it."""
+    body = Body(execution.transactions, execution.receipts, execution.refusals)
+    return CertifiedBlock(execution.header, ("maker", "utility"), body, execution.writes)
+
+
+class Mirrored:
+    """A chain at genesis and its mirror's database. Close it, or use it in a `with`.
+
+    Attributes:
+        blocks: All blocks so far, from genesis.
+    """
+
+    def __init__(self, url: str | Path, chain: Chain | None = None) -> None:
+        self.chain = chain or Chain()
+        self.database = Database.open(url)
+        self.writer = Writer(self.database, self.chain.genesis.chain_id)
+        self.blocks: list[CertifiedBlock] = []
+        self.store_newest()
+
+    def run(
+        self, *operations: Operation, by: Sequence[Signer] = (UTILITY,), time_us: int | None = None
+    ) -> Judged:
+        """Stores a block of one transaction, which must take effect. `append` takes any."""
+        lifetime_us = SECOND_US + max(0, (time_us or 0) - self.chain.now_us)
+        signed = self.chain.sign(*operations, by=by, expires_in_us=lifetime_us)
+        (result,) = self.append(signed, time_us=time_us)
+        assert result.committed, self.chain.newest.refusals
+        return result
+
+    def append(self, *transactions: bytes, time_us: int | None = None) -> list[Judged]:
+        """Executes and stores a block of these transactions."""
+        results = self.chain.append(*transactions, time_us=time_us)
+        self.store_newest()
+        return results
+
+    def store_newest(self) -> None:
+        """Stores the block that `chain` executed last."""
+        self.blocks.append(certified(self.chain.newest))
+        self.writer.append(self.blocks[-1:])
+
+    def rows(self, query: str) -> list[tuple[Any, ...]]:
+        """Returns the answer to an SQL query."""
+        with self.database.reading(None) as connection:
+            return list(map(tuple, connection.exec_driver_sql(query.replace("%", self._percent))))
+
+    @property
+    def _percent(self) -> str:
+        return "%" if self.database.path else "%%"
+
+    def close(self) -> None:
+        self.writer.close()
+        self.database.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.close()

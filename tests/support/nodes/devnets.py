@@ -1,0 +1,59 @@
+"""Devnets that are taken down when a test ends, however it ends."""
+
+import asyncio
+import time
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
+from pathlib import Path
+from typing import Any
+
+from tests.support.nodes.accounts import WITHIN_S
+from twinledger.client import Ledger, connect
+from twinledger.devnet.control import Devnet
+from twinledger.devnet.creation import create
+from twinledger.devnet.layout import Layout, NodeEntry
+
+
+@contextmanager
+def new_devnet(folder: Path, nodes: int, **options: Any) -> Iterator[Devnet]:
+    """Creates a devnet whose nodes the caller starts; the options are those of `create`."""
+    devnet = Devnet(create(folder, nodes, **options))
+    try:
+        yield devnet
+    finally:
+        devnet.down()
+
+
+@contextmanager
+def running_devnet(folder: Path, nodes: int = 1, **options: Any) -> Iterator[Devnet]:
+    """Creates a devnet and starts all its nodes."""
+    with new_devnet(folder, nodes, **options) as devnet:
+        asyncio.run(devnet.up())
+        yield devnet
+
+
+def talking_to(
+    layout: Layout, address: str, identity: str | None = None, **options: Any
+) -> AbstractAsyncContextManager[Ledger]:
+    """Returns a client that knows only one node; the options are those of `connect`."""
+    who = layout.identity(identity)
+    return connect(address, profile=layout.profile, identity=who, discover=False, **options)
+
+
+async def until_executed(
+    layout: Layout, address: str, height: int, within_s: float = WITHIN_S
+) -> None:
+    """Waits until the node at an address has executed a height."""
+    deadline = time.monotonic() + within_s
+    async with talking_to(layout, address, timeout_seconds=within_s) as ledger:
+        while (await ledger.status()).applied_height < height:
+            assert time.monotonic() < deadline, f"{address} does not reach {height}"
+            await asyncio.sleep(0.1)
+
+
+async def until_stopped(devnet: Devnet, node: NodeEntry) -> None:
+    """Waits until a node's process has ended by itself."""
+    deadline = time.monotonic() + WITHIN_S
+    while devnet.process(node).pid is not None:
+        assert time.monotonic() < deadline, f"{node.name} goes on"
+        await asyncio.sleep(0.05)

@@ -1,0 +1,6 @@
+"""Second implementations, written from the specifications, to compare the product with.
+
+``second_implementation`` executes blocks, with ``second_rules``, ``second_definitions`` and
+``second_evaluator`` for rules; ``comparison`` runs it beside the product. ``naive`` computes the
+trees of a state, and ``tlog_client`` reads tiles.
+"""

@@ -1,0 +1,1 @@
+"""Runs the code of an earlier release (``programs``) under a user's program."""

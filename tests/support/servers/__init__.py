@@ -1,0 +1,1 @@
+"""Real servers of other makers: PostgreSQL and MQTT brokers."""

@@ -1,0 +1,1 @@
+"""Builders of models (``build``, ``dtdl``), predictions and operations, and readers of twins."""

@@ -1,0 +1,18 @@
+"""An outbox that keeps in memory what the connector gives it."""
+
+from twinledger.connectors import Problem, Problems, Reading
+
+
+class OutboxInMemory:
+    def __init__(self) -> None:
+        self.reports: list[Problem] = []
+        self.readings: list[Reading] = []
+        self.problems = Problems(self.reports.append)
+        self.marks: dict[str, object] = {}
+
+    def mark(self, key: str) -> object:
+        return self.marks.get(key)
+
+    async def put(self, readings, marks) -> None:
+        self.readings += readings
+        self.marks |= marks
