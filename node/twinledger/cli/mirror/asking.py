@@ -3,9 +3,8 @@
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import replace
-from functools import partial
-from typing import Any, Final
+from dataclasses import dataclass, replace
+from typing import Concatenate, Final, ParamSpec, TypeVar
 
 from twinledger.cli.mirror.options import Files, require_mirror
 from twinledger.cli.shell.advice import next_command
@@ -19,20 +18,46 @@ from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.reading.view import View
 
+Answer = TypeVar("Answer")
+Arguments = ParamSpec("Arguments")
+
 _NODE_SECONDS_MAX: Final = 5.0
 _POLL_SECONDS: Final = 0.05
 
 
+@dataclass(frozen=True, slots=True)
+class MirrorReader:
+    """A mirror's database, as one identity may read it."""
+
+    database: Database
+    identity: str
+
+    def ask(
+        self,
+        query: Callable[Concatenate[View, Arguments], Answer],
+        /,
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
+    ) -> Answer:
+        """Returns ``query(view, *args, **kwargs)``, like `Mirror.ask`, and prints its warnings."""
+        with self.database.reading(None) as snapshot:  # these queries limit their own work
+            view = View.open(snapshot, self.identity, time.time_ns() // 1_000)
+            answer = query(view, *args, **kwargs)
+        if not wants_json():  # there they are a part of the answer
+            warn(getattr(answer, "warnings", ()))
+        return answer
+
+
 @contextmanager
-def mirror_answers(connection: Connection, files: Files) -> Iterator[Callable[..., Any]]:
-    """Waits for the mirror to catch up, and yields a function that asks it, like `Mirror.ask`."""
+def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader]:
+    """Waits for the mirror to catch up, and yields a reader with the user's identity."""
     identity = connection.target.identity
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
     with closing(Database.open(files.database)) as database:
         _require_mirror(database, connection)
         print_warnings(_await_mirror(database, files, connection))
-        yield partial(_ask, database, identity.name)
+        yield MirrorReader(database, identity.name)
 
 
 def _require_mirror(database: Database, connection: Connection) -> None:
@@ -45,16 +70,6 @@ def _require_mirror(database: Database, connection: Connection) -> None:
         if devnet := connection.target.devnet:
             advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts one"
         raise LedgerError(error.code, f"{error.detail}; {advice}") from None
-
-
-def _ask(
-    database: Database, identity: str, question: Callable[..., Any], /, *args: Any, **options: Any
-) -> Any:
-    with database.reading(None) as snapshot:  # these questions limit their own work
-        answer = question(View.open(snapshot, identity, time.time_ns() // 1_000), *args, **options)
-    if not wants_json():  # there they are a part of the answer
-        warn(getattr(answer, "warnings", ()))
-    return answer
 
 
 def _await_mirror(database: Database, files: Files, connection: Connection) -> list[str]:

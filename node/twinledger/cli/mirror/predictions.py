@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import click
 
-from twinledger.cli.mirror.asking import mirror_answers
+from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
@@ -42,8 +42,8 @@ def prediction() -> None:
 @mirror_options
 def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     """Lists the twins that hold predictions about a twin."""
-    with mirror_answers(connection, files) as ask:
-        answer = ask(queries.predictors, twin_id)
+    with mirror_reader(connection, files) as mirror:
+        answer = mirror.ask(queries.predictors, twin_id)
     print_answer(
         answer, "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
     )
@@ -65,8 +65,8 @@ def score(predictor: str, limit: int, connection: Connection, files: Files) -> N
 
     Only outcomes that reached the ledger after their prediction count; the others are hindsight.
     """
-    with mirror_answers(connection, files) as ask:
-        card = ask(queries.score, predictor, limit=limit)
+    with mirror_reader(connection, files) as mirror:
+        card = mirror.ask(queries.score, predictor, limit=limit)
     if wants_json():
         print_json(card)
         return

@@ -1,13 +1,12 @@
 """`twinledger rule try`: replays history in a mirror's database, and shows what a rule would do."""
 
 import re
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from twinledger.cli.mirror.asking import mirror_answers
+from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
@@ -93,10 +92,9 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
         text, options["member"] = record.text, record.member
     else:
         text = read_rule_file(file)
-    with mirror_answers(connection, files) as answer:
-        ask = partial(answer, try_rule, text)
+    with mirror_reader(connection, files) as mirror:
         try:
-            trial = ask(**options)
+            trial = mirror.ask(try_rule, text, **options)
         except InvalidRule as invalid:
             exit_with_problems(invalid.problems, file)
         if wants_json():
@@ -104,7 +102,7 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
             return
         _print(trial)
         if trial.unseen_samples:
-            singly = ask(**options | {"each_sample": True, "limit": 1})
+            singly = mirror.ask(try_rule, text, **options | {"each_sample": True, "limit": 1})
             click.echo(f"With --each-sample: {_total(singly)}")
 
 

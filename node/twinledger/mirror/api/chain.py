@@ -18,6 +18,7 @@ from twinledger.mirror.reading import chain, overview
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
 from twinledger.mirror.reading.overview import Overview
+from twinledger.mirror.reading.view import View
 
 router: Final = APIRouter(tags=["Chain"])
 
@@ -84,7 +85,11 @@ async def get_status(asker: Asker) -> Response:
 @router.get("/blocks", **describe(Page[BlockSummary], files=True))
 async def list_blocks(asker: Asker, options: ListOptions, at: At = None) -> Response:
     """Returns blocks, the newest first."""
-    return await options.answer(asker, "blocks", _BLOCK_COLUMNS, chain.blocks, at=at)
+
+    def page(view: View, limit: int, after: str | None) -> Page[BlockSummary]:
+        return chain.blocks(view, limit=limit, after=after)
+
+    return await options.answer(asker, "blocks", _BLOCK_COLUMNS, page, at)
 
 
 @router.get("/blocks/{height}", **describe(BlockSummary, proof=True))
@@ -98,8 +103,11 @@ async def get_block(asker: Asker, options: ProofOptions, height: _Height) -> Res
 @router.get("/blocks/{height}/transactions", **describe(Page[Transaction], files=True))
 async def list_transactions(asker: Asker, options: ListOptions, height: _Height) -> Response:
     """Returns a block's transactions in order, to admins and auditors."""
-    stem = f"block-{height}"
-    return await options.answer(asker, stem, _TRANSACTION_COLUMNS, chain.transactions, height)
+
+    def page(view: View, limit: int, after: str | None) -> Page[Transaction]:
+        return chain.transactions(view, height, limit=limit, after=after)
+
+    return await options.answer(asker, f"block-{height}", _TRANSACTION_COLUMNS, page)
 
 
 @router.get("/transactions/{transaction}", **describe(Transaction, proof=True))

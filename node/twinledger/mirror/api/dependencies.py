@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
@@ -16,9 +16,11 @@ from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, time_of
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.principals import identity_of, mirror_of
 
 Answer = TypeVar("Answer")
+Arguments = ParamSpec("Arguments")
 
 _TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
 _NOT_CONDITIONS: Final = frozenset(
@@ -57,11 +59,26 @@ class ApiRequest:
         return identity_of(self.request)
 
     async def ask(
-        self, query: Callable[..., Answer], /, *args: Any, at: str | None = None, **kwargs: Any
+        self,
+        query: Callable[Concatenate[View, Arguments], Answer],
+        /,
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
     ) -> Answer:
-        """Returns ``question(view, *args, **kwargs)``; `at` is the parameter of that name."""
+        """Returns ``query(view, *args, **kwargs)`` for the newest height."""
+        return await self.ask_at(None, query, *args, **kwargs)
+
+    async def ask_at(
+        self,
+        at: str | None,
+        query: Callable[Concatenate[View, Arguments], Answer],
+        /,
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
+    ) -> Answer:
+        """Like `ask`, for the height or time in the request's parameter `at`."""
         height = await self._height(at)
-        return await self.mirror.ask(self.identity, query, *args, at=height, **kwargs)
+        return await self.mirror.ask_at(self.identity, height, query, *args, **kwargs)
 
     async def _height(self, at: str | None) -> int | None:
         number = time_of("at", at)

@@ -22,6 +22,7 @@ from twinledger.mirror.api.tables import Column, Csv, Parquet
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.paging import PAGE_MAX
+from twinledger.mirror.reading.view import View
 
 HEIGHT_HEADER: Final = "Twinledger-Height"
 PAGE_DEFAULT: Final = 100
@@ -67,19 +68,15 @@ class _ListOptions:
         api_request: ApiRequest,
         stem: str,
         columns: Sequence[Column],
-        query: Callable[..., Page[Any]],
-        /,
-        *args: Any,
+        query: Callable[[View, int, str | None], Page[Any]],
         at: str | None = None,
-        **kwargs: Any,
     ) -> Response:
-        """Answers with ``question(view, *args, limit=, after=, **kwargs)``; `stem` names a file."""
+        """Answers with the pages of ``query(view, limit, after)``; `stem` names a file."""
 
         async def read(limit: int, after: str | None) -> Page[Any]:
             height = None if after else at  # a cursor has its own height
             try:
-                options = {"at": height, "limit": limit, "after": after, **kwargs}
-                return await api_request.ask(query, *args, **options)
+                return await api_request.ask_at(height, query, limit, after)
             except LedgerError as error:
                 if error.code is not Code.ANSWER_TOO_LARGE or limit == 1:
                     raise

@@ -72,6 +72,6 @@ async def ask_graph(
             graph = queries.filtered(view, graph, scope, asker.where)
         return graph.file_stem, formats.written(graph, form)
 
-    stem, content = await asker.ask(written, at=at)
+    stem, content = await asker.ask_at(at, written)
     headers = attachment(stem, form) if form is Format.GRAPHML else None
     return Response(content, headers=headers, media_type=form.media_type)

@@ -41,6 +41,7 @@ from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.series import ranking, samples, totals, units
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.twins.range_totals import check_range, combined
@@ -89,11 +90,11 @@ def _time(name: str, text: str | None, zone: tzinfo) -> int | None:
     return time_us if written is None else local_microseconds(written, zone)
 
 
-def _period(start: str | None, to: str | None, zone: tzinfo) -> dict[str, int | None]:
+def _period(start: str | None, to: str | None, zone: tzinfo) -> tuple[int | None, int | None]:
     from_us, to_us = _time("from", start, zone), _time("to", to, zone)
     if from_us is not None and to_us is not None and from_us > to_us:
         raise LedgerError(Code.BAD_REQUEST, "from is later than to")
-    return {"from_us": from_us, "to_us": to_us}
+    return from_us, to_us
 
 
 def _steps(every: str, tz: str | None, *bounds: str | None) -> tuple[Steps, tuple[str, ...]]:
@@ -151,21 +152,37 @@ async def list_samples(
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     zone = _zone(tz)
-    period, stem = _period(start, to, zone), f"{twin}-{path}"
+    from_us, to_us = _period(start, to, zone)
+    stem = f"{twin}-{path}"
+
+    def page(view: View, limit: int, after: str | None) -> Page[Sample]:
+        return samples.page(
+            view, twin, path, from_us=from_us, to_us=to_us, limit=limit, after=after
+        )
+
     if every is None:
         if to_unit is not None or increase:
             raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
         marks = _MARK_COLUMNS if all_columns else ()
         columns = (*_SAMPLE_COLUMNS, *marks, *_local_time(tz, "time_us"))
-        ends = zip(("from", "to"), (start, to), period.values(), strict=True)
+        ends = zip(("from", "to"), (start, to), (from_us, to_us), strict=True)
         pinned = {name: us for name, text, us in ends if us and relative_time(text or "")}
         asker = replace(asker, pinned=pinned)
-        return await options.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
+        return await options.answer(asker, stem, columns, page, at)
     if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
     steps, warnings = _steps(every, tz, start, to)
-    wanted = {"steps": steps, "unit": units.parse_unit(to_unit), "increase": increase}
-    chart = await asker.ask(samples.chart, twin, path, at=at, **wanted, **period)
+    chart = await asker.ask_at(
+        at,
+        samples.chart,
+        twin,
+        path,
+        from_us=from_us,
+        to_us=to_us,
+        steps=steps,
+        unit=units.parse_unit(to_unit),
+        increase=increase,
+    )
     chart = replace(chart, warnings=(*warnings, *chart.warnings))
     outer = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
     added = (
@@ -246,20 +263,23 @@ async def rank_twins(
     where, given, warnings = asker.where, {"tz": tz, "to_unit": to_unit}, list[str]()
     for name, text in given.items():
         # Any other parameter is a condition, and programs may test a value of this name.
-        if text is not None and await asker.ask(ranking.is_a_value, name, asker.where, at=at):
+        if text is not None and await asker.ask_at(at, ranking.is_a_value, name, asker.where):
             conditions = (*where.conditions, *filters.parse([(name, text)]).conditions)
             where, given[name] = replace(where, conditions=conditions), None
             warnings.append(f"Twins have a value called {name}, so {name}= tests it, as a filter.")
-    result = await asker.ask(
+    unit = units.parse_unit(given["to_unit"])
+    from_us, to_us = _period(start, to, _zone(given["tz"]))
+    result = await asker.ask_at(
+        at,
         ranking.rank,
         path,
         where,
-        at=at,
+        from_us=from_us,
+        to_us=to_us,
         by=by,
         ascending=ascending,
         limit=limit,
-        unit=units.parse_unit(given["to_unit"]),
-        **_period(start, to, _zone(given["tz"])),
+        unit=unit,
     )
     unmarked = [each.id for each in result.twins if each.retired and not all_columns]
     if unmarked and form != "json":

@@ -51,6 +51,7 @@ from twinledger.mirror.reading.answers import (
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import selecting
+from twinledger.mirror.reading.view import View
 from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])
@@ -92,13 +93,25 @@ async def list_twins(
     """Returns the twins that match a filter."""
     where = asker.where
     if any(condition.as_path for condition in where.conditions):
-        where = await asker.ask(selecting.resolved, where, at=at)
+        where = await asker.ask_at(at, selecting.resolved, where)
     named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
     table = (*_OWN_COLUMNS, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
-    wanted = {"sort": sort, "columns": paths, "shows_units": all_columns or options.form == "json"}
-    return await options.answer(asker, "twins", table, twins.page, asker.where, at=at, **wanted)
+    shows_units = all_columns or options.form == "json"
+
+    def page(view: View, limit: int, after: str | None) -> Page[ListedTwin]:
+        return twins.page(
+            view,
+            asker.where,
+            sort=sort,
+            columns=paths,
+            shows_units=shows_units,
+            limit=limit,
+            after=after,
+        )
+
+    return await options.answer(asker, "twins", table, page, at)
 
 
 def _unit_columns(paths: Sequence[str]) -> list[Column]:
@@ -131,7 +144,7 @@ async def get_twin(
     if options.wanted and time is not None:
         detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
+    whole = await asker.ask_at(at, twins.get, twin, time_us=time_of("time", time))
     prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
     return await options.answer(whole, twin, prove)
 
@@ -151,8 +164,8 @@ async def get_value(
     that wrote it. A private value is there for its readers, without a proof.
     """
     keys, time_us = filters.keys_of(path), time_of("time", time)
-    value = await asker.ask(details.one_value, twin, keys, at=at, time_us=time_us)
-    value = value or await asker.ask(path_values.of_twin, twin, path, time_us, at=at)
+    value = await asker.ask_at(at, details.one_value, twin, keys, time_us=time_us)
+    value = value or await asker.ask_at(at, path_values.of_twin, twin, path, time_us)
     if isinstance(value, path_values.Field) and options.wanted:
         detail = f"{value.whole.path} was written whole, so only all of it has a proof"
         raise LedgerError(Code.BAD_REQUEST, detail)
@@ -185,8 +198,11 @@ async def _private_value(asker: ApiRequest, record: Content) -> Value:
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))
 async def list_updates(asker: Asker, options: ListOptions, twin: TwinId, at: At = None) -> Response:
     """Returns a twin's updates, the newest first."""
-    stem = f"{twin}-history"
-    return await options.answer(asker, stem, _HISTORY_COLUMNS, history.of_twin, twin, at=at)
+
+    def page(view: View, limit: int, after: str | None) -> Page[HistoryEntry]:
+        return history.of_twin(view, twin, limit=limit, after=after)
+
+    return await options.answer(asker, f"{twin}-history", _HISTORY_COLUMNS, page, at)
 
 
 @router.get("/twins/{twin}/history/{version}", **describe(HistoryEntry, proof=True))

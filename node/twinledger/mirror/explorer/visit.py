@@ -69,11 +69,12 @@ class Visit:
     async def ask(
         self,
         function: Callable[Concatenate[View, Arguments], Answer],
+        /,
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> Answer:
         """Runs a function of `mirror/reading` as the principal, outside the event loop."""
-        return await self.mirror.ask(self.identity, lambda view: function(view, *args, **kwargs))
+        return await self.mirror.ask(self.identity, function, *args, **kwargs)
 
     async def read_role(self) -> None:
         """Sets `is_staff`, or raises LedgerError."""

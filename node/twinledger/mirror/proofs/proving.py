@@ -15,7 +15,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 from sqlalchemy import Row, select
 
@@ -46,6 +46,7 @@ from twinledger.twins.range_totals import covering_keys
 from twinledger.v1.twin_service_pb2 import TwinUpdate
 
 Answer = TypeVar("Answer")
+Arguments = ParamSpec("Arguments")
 
 FETCHING_S: Final = 10.0
 _TRANSACTIONS: Final = schema.transactions.c
@@ -136,16 +137,22 @@ async def prove_twin(
     def prepare(view: View) -> int:
         return twins.get(view, twin_id).height  # refuses a twin too large to verify and compare
 
-    height = await mirror.ask(identity, prepare, at=height)
+    height = await mirror.ask_at(identity, height, prepare)
     whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height))
-    parts = await mirror.ask(identity, _readable_parts, whole.proven.disclosed, at=height)
+    claim = cast("TwinClaim", whole.proven.disclosed)  # the SDK refuses a claim of another kind
+    parts = await mirror.ask_at(identity, height, _readable_parts, claim)
     return whole if parts is None else await _first(mirror, identity, [parts])
 
 
 async def _prove(
-    mirror: Mirror, identity: str, plan: Callable[..., Sequence[_Attempt]], *args: Any
+    mirror: Mirror,
+    identity: str,
+    plan: Callable[Concatenate[View, Arguments], Sequence[_Attempt]],
+    /,
+    *args: Arguments.args,
+    **kwargs: Arguments.kwargs,
 ) -> Proof:
-    return await _first(mirror, identity, await mirror.ask(identity, plan, *args))
+    return await _first(mirror, identity, await mirror.ask(identity, plan, *args, **kwargs))
 
 
 async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt]) -> Proof:

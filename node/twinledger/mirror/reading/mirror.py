@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
@@ -19,6 +19,7 @@ from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
+Arguments = ParamSpec("Arguments")
 
 THREADS: Final = 4
 _RATE_SHARE: Final = 0.1
@@ -92,13 +93,28 @@ class Mirror:
     async def ask(
         self,
         identity: str,
-        query: Callable[..., Answer],
+        query: Callable[Concatenate[View, Arguments], Answer],
         /,
-        *args: Any,
-        at: int | None = None,
-        **kwargs: Any,
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
     ) -> Answer:
-        """Returns ``question(view, *args, **kwargs)`` for an identity's view of the height `at`.
+        """Returns ``query(view, *args, **kwargs)`` for an identity's view of the newest height.
+
+        Raises:
+            LedgerError: As `ask_at` does.
+        """
+        return await self.ask_at(identity, None, query, *args, **kwargs)
+
+    async def ask_at(
+        self,
+        identity: str,
+        height: int | None,
+        query: Callable[Concatenate[View, Arguments], Answer],
+        /,
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
+    ) -> Answer:
+        """Like `ask`, for the view of a height. None means the newest.
 
         Raises:
             LedgerError: OVERLOADED; an error of `View.open`, `View.at` or `Database.reading`, which
@@ -108,7 +124,7 @@ class Mirror:
         def answer() -> Answer:
             with self.database.reading() as connection:
                 view = View.open(connection, identity, self.now_us())
-                return query(view if at is None else view.at(at), *args, **kwargs)
+                return query(view if height is None else view.at(height), *args, **kwargs)
 
         turn = await self._threads.take(identity)
         if self._closed:  # a page may still be loading when the mirror stops

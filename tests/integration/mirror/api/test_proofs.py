@@ -256,7 +256,7 @@ def noticed(rig: Rig) -> tuple[TwinDetail, TwinDetail]:
         samples("p-page", 2.0, first_us=DAY_US + 1),
     )
     old, new = (
-        rig.run(rig.mirror.ask(ADMIN, twins.get, "p-page", at=at)) for at in (first.height, None)
+        rig.run(rig.mirror.ask_at(ADMIN, at, twins.get, "p-page")) for at in (first.height, None)
     )
     return old, new
 

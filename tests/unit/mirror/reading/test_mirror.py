@@ -36,7 +36,7 @@ def mirrored(tmp_path) -> Iterator[Mirrored]:
 
 def ask(mirrored: Mirrored, identity: str, now_us: int = START_US, at: int | None = None) -> int:
     with closing(Mirror(mirrored.database, NO_FOLLOWER, lambda: now_us)) as mirror:
-        return asyncio.run(mirror.ask(identity, twins.count, at=at))
+        return asyncio.run(mirror.ask_at(identity, at, twins.count))
 
 
 def test_an_identity_is_checked_in_the_newest_state_also_for_an_earlier_height(mirrored: Mirrored):

@@ -133,8 +133,11 @@ class _TwinPage:
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:
-                predictions = partial(visit.ask, twin_predictions.of_twin, self._id)
-                self.predictions = Region("predictions", predictions, twin_predictions.cards)
+                self.predictions = Region(
+                    "predictions",
+                    lambda: visit.ask(twin_predictions.of_twin, self._id),
+                    twin_predictions.cards,
+                )
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
                 with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
