@@ -6,6 +6,8 @@ import time
 from pathlib import Path
 from typing import Final
 
+import psutil
+
 from twinledger.compiled import FORM
 from twinledger.ledger.keys import SigningKey, verify
 
@@ -21,7 +23,7 @@ def cores() -> int:
 
 def machine() -> str:
     """Returns a one-line description of this machine."""
-    memory = round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30)
+    memory = round(psutil.virtual_memory().total / 2**30)
     return f"{cores()} cores, {memory} GiB, {platform.system()}, Python {platform.python_version()}"
 
 
@@ -52,8 +54,8 @@ def _timed(public_key: bytes, message: bytes, signature: bytes) -> float:
 
 def cpu_seconds(pid: int) -> float:
     """Returns the CPU time that all threads of a process have used, in user and kernel mode."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    times = psutil.Process(pid).cpu_times()
+    return times.user + times.system
 
 
 def memory_mb(pid: int, field: str = "VmRSS") -> float:

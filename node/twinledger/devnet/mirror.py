@@ -1,6 +1,6 @@
 """Starts and finds a devnet's mirror, which follows the default member's node as its admin.
 
-It has no file of its process id: it works in its folder, which /proc shows even after a move.
+It has no file of its process id: it works in its folder, which psutil reports even after a move.
 """
 
 import http.client

@@ -21,6 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import psutil
+
 from twinledger.ledger.errors import Code, LedgerError
 
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
@@ -29,11 +31,18 @@ _KILLED_SECONDS: Final = 10.0
 _DELETED: Final = " (deleted)"
 _CONFIG: Final = "node.toml"
 _LOG_TAIL_BYTES: Final = 2_000
+_TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A process, known by its id together with its start time."""
+    """A process, known by its id together with its start time.
+
+    Attributes:
+        pid: Its id.
+        started: Its start in clock ticks since boot, as node.pid of every release records it.
+            Unlike a time of day, this stays the same when the clock is set.
+    """
 
     pid: int
     started: str
@@ -91,9 +100,9 @@ class NodeRun:
 def running_nodes() -> list[NodeRun]:
     """Returns every `node run` that this user may inspect."""
     runs = []
-    for pid in _process_ids():
-        with suppress(OSError):  # it has exited meanwhile, or is another user's
-            if run := _node_run(pid):
+    for process in psutil.process_iter():
+        with suppress(psutil.Error, OSError):  # it has exited meanwhile, or is another user's
+            if run := _node_run(process):
                 runs.append(run)
     return runs
 
@@ -101,26 +110,25 @@ def running_nodes() -> list[NodeRun]:
 def running_commands(program: Sequence[str]) -> list[tuple[Process, Path]]:
     """Returns the Pythons whose arguments begin with these, each with its working folder."""
     runs = []
-    for pid in _process_ids():
-        with suppress(OSError):  # it has exited meanwhile, or is another user's
-            if _arguments(pid)[1 : 1 + len(program)] == [*program] and (started := _start_of(pid)):
-                runs.append((Process(pid, started), _working_folder(pid)))
+    for process in psutil.process_iter():
+        with suppress(psutil.Error, OSError):  # it has exited meanwhile, or is another user's
+            matches = _arguments(process)[1 : 1 + len(program)] == [*program]
+            if matches and (started := _start_of(process.pid)):
+                runs.append((Process(process.pid, started), _working_folder(process)))
     return runs
 
 
-def _process_ids() -> list[int]:
-    return [*map(int, filter(str.isdecimal, os.listdir("/proc")))]  # noqa: PTH208 - called often
+def _working_folder(process: psutil.Process) -> Path:
+    if not (folder := process.cwd()):  # it is exiting; Path("") would be our own folder
+        raise psutil.NoSuchProcess(process.pid)
+    return Path(folder)
 
 
-def _working_folder(pid: int) -> Path:
-    return Path(str(Path(f"/proc/{pid}/cwd").readlink()).removesuffix(_DELETED))
-
-
-def _node_run(pid: int) -> NodeRun | None:
-    config = _config_of(_arguments(pid))
+def _node_run(process: psutil.Process) -> NodeRun | None:
+    pid, config = process.pid, _config_of(_arguments(process))
     if config is None or (started := _start_of(pid)) is None:
         return None
-    folder = Path(_working_folder(pid), config).resolve().parent
+    folder = Path(_working_folder(process), config).resolve().parent
     lock = _lock_of(pid)
     if lock is None:  # it is still starting
         return NodeRun(Process(pid, started), folder, folder / "data", deleted=False)
@@ -147,6 +155,7 @@ def _config_of(arguments: list[str]) -> str | None:
 
 def _lock_of(pid: int) -> Path | None:
     """Returns the lock of its data folder, which a node opens before the other files there."""
+    # Not psutil's open_files: it omits a deleted file, or takes a new one of that name for it.
     for link in sorted(Path(f"/proc/{pid}/fd").iterdir(), key=lambda each: int(each.name)):
         with suppress(FileNotFoundError):  # closed meanwhile
             if (file := link.readlink()).name.removesuffix(_DELETED) == "lock":
@@ -154,9 +163,12 @@ def _lock_of(pid: int) -> Path | None:
     return None
 
 
-def _arguments(pid: int) -> list[str]:
-    command = Path(f"/proc/{pid}/cmdline").read_bytes()
-    return [os.fsdecode(word) for word in command.split(b"\0") if word]
+def _arguments(process: psutil.Process) -> list[str]:
+    """Returns a process's command line, which is empty while it starts or exits."""
+    try:
+        return [word for word in process.cmdline() if word]
+    except psutil.ZombieProcess:
+        return []
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,8 +264,8 @@ class NodeProcess:
 
     def _is_ours(self, pid: int) -> bool:
         try:
-            arguments = _arguments(pid)
-        except OSError:
+            arguments = _arguments(psutil.Process(pid))
+        except (psutil.Error, OSError):
             return False
         # A process that is exiting has no command line any more; its start time must suffice.
         return not arguments or str(self.config) in arguments
@@ -276,8 +288,8 @@ def start_detached(arguments: Sequence[str], log: Path, cwd: Path | None = None)
     # The process outlives `child`, which would warn of that; `_reap` waits for it instead.
     child.returncode = 0
     # Until its exec is complete it has no arguments, by which it could be found.
-    with suppress(OSError):
-        while _start_of(child.pid) and not _arguments(child.pid):
+    with suppress(psutil.Error, OSError):
+        while _start_of(child.pid) and not _arguments(psutil.Process(child.pid)):
             time.sleep(_POLL_SECONDS)
     return child.pid
 
@@ -299,17 +311,25 @@ def child_environment() -> dict[str, str]:
 
 
 def _start_of(pid: int) -> str | None:
-    """Returns a process's start time as /proc gives it, or None if it is absent or has exited."""
+    """Returns a process's start in clock ticks since boot; None if it is absent or has exited."""
+    if pid <= 0:  # to the system, these numbers mean groups of processes
+        return None
     _reap(pid)
     try:
-        text = Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
-    except OSError:
+        # psutil adds the time of boot, which moves when the clock is set. Subtracting it is exact
+        # only if it has not moved meanwhile.
+        while True:
+            process, booted = psutil.Process(pid), psutil.boot_time()
+            seconds = process.create_time() - booted
+            if psutil.boot_time() == booted:
+                break
+        # The status is the first thread's. Another that waits for the disk keeps the files locked.
+        ended = process.status() in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
+        if ended and process.num_threads() <= 1:
+            return None
+    except (psutil.Error, OSError):
         return None
-    # The command name is in parentheses and may contain anything; the later fields are plain.
-    fields = text.rpartition(")")[2].split()
-    state, threads, started = fields[0], int(fields[17]), fields[19]
-    # The state is the first thread's. Another that still waits for the disk keeps the files locked.
-    return None if state in "ZX" and threads <= 1 else started
+    return str(round(seconds * _TICKS_PER_SECOND))
 
 
 def _reap(pid: int) -> None:

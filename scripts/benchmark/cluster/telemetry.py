@@ -7,7 +7,6 @@ in ``disk``: the growth of a compacted folder between two points of one chain.
 """
 
 import asyncio
-import os
 import random
 import tempfile
 import time
@@ -19,6 +18,7 @@ from pathlib import Path
 import click
 
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
+from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
 from twinledger.cli.shell.sample_files import read_samples
@@ -108,12 +108,12 @@ async def measure_rate(client: Ledger, folder: Path, seconds: float) -> Rate:
 
 
 def _cpu_seconds(folder: Path) -> float:
-    """Returns the CPU time that a devnet's nodes have used; Linux only."""
-    devnet, ticks = Devnet.open(folder), 0
-    for node in devnet.layout.nodes:
-        fields = Path(f"/proc/{devnet.process(node).pid}/stat").read_text().rpartition(")")[2]
-        ticks += sum(map(int, fields.split()[11:13]))
-    return ticks / os.sysconf("SC_CLK_TCK")
+    """Returns the CPU time that a devnet's nodes have used."""
+    devnet = Devnet.open(folder)
+    pids = [pid for node in devnet.layout.nodes if (pid := devnet.process(node).pid)]
+    if len(pids) < len(devnet.layout.nodes):
+        raise click.ClickException("a node has stopped")
+    return sum(map(cpu_seconds, pids))
 
 
 def bytes_per_sample(sampling: Sampling, *, pruned: bool) -> float:

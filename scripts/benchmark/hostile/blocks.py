@@ -11,7 +11,6 @@ models each twin has a largest model of its own, so that no cache holds them.
 """
 
 import gc
-import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -22,6 +21,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+import psutil
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
 from scripts.benchmark.parts.models import enum_value, largest_model
@@ -601,8 +601,7 @@ def _seconds(chain: Chain, transactions: Sequence[bytes]) -> float:
 
 
 def _resident_mb() -> float:
-    pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
-    return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
+    return psutil.Process().memory_info().rss / 2**20
 
 
 @click.command()

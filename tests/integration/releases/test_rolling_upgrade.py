@@ -1,12 +1,14 @@
 """Four nodes of a release are upgraded one by one, while its clients write and read throughout."""
 
 import asyncio
+import json
 from pathlib import Path
 
 from tests.support.cli.user import until
 from tests.support.nodes.accounts import WITHIN_S, same_head
 from tests.support.releases.programs import ROOT, Program, program
 from twinledger.devnet.control import Devnet, take_down
+from twinledger.devnet.process import Process
 
 CALLERS = ("count", "record", "keep_private")
 ROUNDS = 3
@@ -51,5 +53,24 @@ def test_nodes_are_upgraded_one_by_one_and_no_call_of_a_released_client_fails(re
             for twin in CALLERS:
                 code, (newest,) = new.ask(f"twin get {twin}")
                 assert (code, newest["version"]) == (0, 1 + done[twin])
+        finally:
+            take_down(tmp_path / "D")
+
+
+def test_a_running_devnet_of_a_release_is_shown_and_stopped(release, tmp_path):
+    with program(release, tmp_path) as old, program(ROOT, tmp_path) as new:
+        try:
+            old.run("devnet up --nodes 1 --dir D --detach --no-mirror")
+            record = json.loads((tmp_path / "D/nodes/utility-1/node.pid").read_text())
+            process = Process(**record)
+            assert process.runs
+            code, (status,) = new.ask("devnet status --dir D")
+            assert (code, [node["pid"] for node in status["nodes"]]) == (0, [process.pid])
+            assert new.call("command", "devnet down --dir D", None) == [
+                0,
+                "",
+                "Stopped utility-1.\n",
+            ]
+            assert not process.runs
         finally:
             take_down(tmp_path / "D")

@@ -58,8 +58,21 @@ def test_listing_the_commands_imports_no_part_of_the_node_or_the_network() -> No
     script = (
         "import sys; from twinledger.cli.root import root;"
         "root(['--help'], standalone_mode=False);"
-        "heavy = {'grpc', 'rich', 'plyvel', 'networkx', 'pydantic', 'wntr', 'nacl'};"
+        "heavy = {'grpc', 'rich', 'plyvel', 'psutil', 'networkx', 'pydantic', 'wntr', 'nacl'};"
         "sys.exit(str(heavy & sys.modules.keys()) if heavy & sys.modules.keys() else 0)"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", script], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr
+
+
+def test_only_the_devnet_needs_psutil() -> None:
+    groups = [path[0] for path in ALL if len(path) == 1 and path != ("devnet",)]
+    script = (
+        "import sys; sys.modules['psutil'] = None; from twinledger.cli.root import root;"
+        "import twinledger.mirror.running, twinledger.connectors.mqtt;"
+        f"[root([group, '--help'], standalone_mode=False) for group in {groups}]"
     )
     done = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, text=True, check=False
@@ -114,6 +127,7 @@ def test_every_option_is_explained() -> None:
         ("grpc", "twin --help", "client"),
         pytest.param("rich", "tx --help", "client", marks=pytest.mark.full),
         pytest.param("plyvel", "devnet --help", "node", marks=pytest.mark.full),
+        pytest.param("psutil", "devnet --help", "node", marks=pytest.mark.full),
         ("plyvel", "node run --config nowhere.toml", "node"),
         pytest.param("grpc", "node run --config nowhere.toml", "node", marks=pytest.mark.full),
         ("grpc", "node status --node utility-1", "client"),

@@ -1,5 +1,6 @@
 """A process counts as a node only when it is that node: numbers are used again."""
 
+import itertools
 import json
 import os
 import subprocess
@@ -8,6 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.support.cli.user import until
@@ -21,6 +23,7 @@ DEAF = f"import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); {SLEEPER}
 
 
 def started(pid: int) -> str:
+    """Returns a start time as release 1.0.0 reads it and records it in node.pid."""
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
 
 
@@ -93,6 +96,53 @@ def test_a_pid_reused_by_another_process_is_never_killed(node: NodeProcess, stan
     assert stand.running[0].poll() is None
 
 
+def step_clock(monkeypatch: pytest.MonkeyPatch, *seconds: int) -> None:
+    """Shifts the boot time, as setting the clock does: by one number a reading, then the last."""
+    booted, steps = psutil.boot_time(), itertools.chain(seconds, itertools.repeat(seconds[-1]))
+    monkeypatch.setattr("psutil._pslinux.boot_time", lambda: booted + next(steps))
+
+
+@pytest.mark.parametrize("seconds", [(3_600,), (-1,), (0, 3_600), (0, 0, -3_600)], ids=str)
+def test_a_node_is_found_and_stopped_when_the_clock_is_set(
+    node: NodeProcess, stand: Stand, monkeypatch: pytest.MonkeyPatch, seconds: tuple[int, ...]
+) -> None:
+    pid = stand.start(SLEEPER, str(node.config))
+    write_pid(node, pid, started(pid))
+    step_clock(monkeypatch, *seconds)
+    assert node.pid == pid
+    node.ask_to_stop()
+    assert node.end(time.monotonic() + 30) is False
+    assert not psutil.pid_exists(pid)
+
+
+@pytest.mark.parametrize("seconds", [(-1,), (0, -1)], ids=str)
+def test_a_reused_pid_is_not_signalled_when_the_clock_is_set_back_to_the_recorded_start(
+    node: NodeProcess, stand: Stand, monkeypatch: pytest.MonkeyPatch, seconds: tuple[int, ...]
+) -> None:
+    pid = stand.start(SLEEPER, str(node.config))
+    a_second_earlier = str(int(started(pid)) - os.sysconf("SC_CLK_TCK"))
+    write_pid(node, pid, a_second_earlier)
+    step_clock(monkeypatch, *seconds)
+    with refused(Code.NO_SUCH_NODE):
+        node.kill()
+    assert not process.Process(pid, a_second_earlier).end(deadline=0)
+    assert stand.running[0].poll() is None
+
+
+def test_the_start_is_recorded_as_earlier_releases_read_it(node: NodeProcess) -> None:
+    pid = node.start(("-c", SLEEPER))
+    try:
+        record = json.loads((node.folder / "node.pid").read_text())
+        assert record == {"pid": pid, "started": started(pid)}
+    finally:
+        node.kill()
+
+
+@pytest.mark.parametrize("pid", [0, -1])
+def test_a_number_that_means_a_group_is_no_process(pid: int) -> None:
+    assert not process.Process.of(pid).runs
+
+
 def test_without_a_file_there_is_no_process(node: NodeProcess) -> None:
     assert node.pid is None
     assert node.log_tail() == ""
@@ -160,8 +210,8 @@ def test_a_process_runs_until_its_last_thread_has_ended() -> None:
     program = f"import ctypes, threading, time; {second}; ctypes.CDLL(None).pthread_exit(0)"
     with subprocess.Popen([sys.executable, "-c", program]) as child:
         try:
-            stat = Path(f"/proc/{child.pid}/stat")
-            until(lambda: ") Z " in stat.read_text(), "the first thread has ended")
+            status = psutil.Process(child.pid).status
+            until(lambda: status() == psutil.STATUS_ZOMBIE, "the first thread has ended")
             assert process.Process(child.pid, started(child.pid)).runs
         finally:
             child.kill()

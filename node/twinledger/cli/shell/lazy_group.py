@@ -24,7 +24,9 @@ _OUTPUT_ERRORS: Final = {
 }
 """The codes for errors in writing the output, which may be redirected to a file."""
 
-_NODE_LIBRARIES: Final = frozenset({"grpc_health", "grpc_reflection", "plyvel", "pydantic"})
+_NODE_LIBRARIES: Final = frozenset(
+    {"grpc_health", "grpc_reflection", "plyvel", "psutil", "pydantic"}
+)
 """The libraries of the extra `node`. Some client commands need them only for a node's folder."""
 
 
