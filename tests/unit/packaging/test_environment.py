@@ -39,7 +39,8 @@ case "$*" in
     "-m pip "*".txt pip" | "-m pip "*".txt mypy setuptools") ;;
     "-m twinledger.compiled") echo compile >>compilations; {compile} ;;
     "-m pip "*)
-        echo build >>builds
+        for last; do :; done
+        echo "$last" >>builds
         {install} ;;
     *) exec "{python}" "$@" ;;
 esac
@@ -170,6 +171,41 @@ def test_a_program_started_in_the_environment_keeps_its_compiled_files(checkout:
     code, out, err = checkout.run(then=then, PYTHONDONTWRITEBYTECODE="1")
     assert (code, err) == (0, "")
     assert out.splitlines()[-1] == "kept"
+
+
+def test_extras_are_added_when_they_are_wanted_and_dev_includes_all(checkout: Checkout) -> None:
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    checkout.run(TWINLEDGER_EXTRAS="quickstart")
+    (checkout.root / ".venv" / "kept").touch()
+    for extras in ("quickstart", "quickstart,node,mirror", "node", "", "docs"):
+        assert checkout.run(TWINLEDGER_EXTRAS=extras)[0] == 0
+    installed = (checkout.root / "builds").read_text().split()
+    assert installed == [".[quickstart]", ".[node,mirror]", ".[dev]"]
+    assert (checkout.root / ".venv" / "kept").exists()
+
+
+def test_an_extra_whose_installation_failed_is_installed_again(checkout: Checkout) -> None:
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    checkout.installs("[ -e repaired ] || [ $last != '.[dev]' ]")
+    assert checkout.run(TWINLEDGER_EXTRAS="client")[0] == 0
+    assert checkout.run()[0] == 1
+    (checkout.root / "repaired").touch()
+    assert (checkout.run()[0], checkout.builds) == (0, 3)
+
+
+def test_a_misspelt_extra_is_refused_before_anything_is_built(checkout: Checkout) -> None:
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    code, _, err = checkout.run(TWINLEDGER_EXTRAS="node,miror")
+    assert code == 1
+    assert "there is no extra 'miror'" in err
+    assert not (checkout.root / ".venv").exists()
+
+
+def test_a_client_is_installed_on_a_machine_that_cannot_compile_plyvel(checkout: Checkout) -> None:
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    checkout.installs(wheel="false")
+    assert checkout.run(TWINLEDGER_EXTRAS="client")[0] == 0
+    assert checkout.run(TWINLEDGER_EXTRAS="node")[0] == 69
 
 
 def test_an_environment_made_by_hand_is_not_trusted(checkout: Checkout) -> None:

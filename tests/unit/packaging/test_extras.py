@@ -13,7 +13,8 @@ from packaging.version import Version
 
 ROOT = Path(__file__).resolve().parents[3]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-MIRROR = {each.name: each for each in map(Requirement, PROJECT["optional-dependencies"]["mirror"])}
+EXTRAS = PROJECT["optional-dependencies"]
+MIRROR = {Requirement(each).name for each in EXTRAS["mirror"] + EXTRAS["mirror-core"]}
 OF_BASE_AND_CLIENT = {"cryptography", "google", "grpc", "nacl"}
 
 
@@ -33,7 +34,7 @@ def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None
     assert libraries - OF_BASE_AND_CLIENT == {name.replace("-", "_") for name in MIRROR}
 
 
-@pytest.mark.parametrize(("extra", "name"), [("mirror", "nicegui"), ("node", "grpcio")])
+@pytest.mark.parametrize(("extra", "name"), [("mirror-core", "nicegui"), ("node", "grpcio")])
 def test_a_library_whose_internals_are_used_has_only_the_tested_minor_version(
     extra: str, name: str
 ) -> None:
@@ -62,7 +63,7 @@ def test_no_module_reads_an_attribute_that_the_oldest_protobuf_lacks() -> None:
 
 
 def test_the_servers_accept_no_older_minor_version_of_a_library_than_the_tested_one() -> None:
-    for extra in ("node", "mirror", "connectors"):
+    for extra in ("node", "mirror", "mirror-core", "connectors"):
         for library in map(Requirement, PROJECT["optional-dependencies"][extra]):
             if library.name != "twinledger":
                 [oldest] = (each.version for each in library.specifier if each.operator == ">=")

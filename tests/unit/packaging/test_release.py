@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["versi
 NAME = f"twinledger-{VERSION}"
 WHEEL = f"{NAME}-py3-none-any.whl"
 GIT = "git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false"
-SOURCES = ["a release's wheel", "a tag", *endurance(full=[], soak=["a checkout"])]
+SOURCES = ["a release's wheel", "a commit", *endurance(full=[], soak=["a checkout"])]
 """The rows of the page on installing. All but a wheel are compiled, which takes minutes."""
 
 
@@ -65,15 +66,13 @@ def test_a_release_is_refused_unless_it_would_hold_one_commit_and_nothing_else(
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A tagged copy of this checkout as it is now, with its release in dist/."""
+    """A committed copy of this checkout as it is now, with its release in dist/."""
     folder = tmp_path_factory.mktemp("released")
     for name in run("git ls-files --cached --others --exclude-standard", ROOT).splitlines():
         if (ROOT / name).exists():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, folder / name)
-    # The environment of these tests is on the path already; building another takes a minute.
-    (folder / "scripts" / "environment").write_text("")
-    run(f"git init -q; git add .; {GIT} commit -qm first; git tag v{VERSION}", folder)
+    run(f"git init -q; git add .; {GIT} commit -qm first", folder)
     run("scripts/release", folder)
     return folder
 
@@ -84,6 +83,15 @@ class TestARealRelease:
     def test_the_checksums_cover_the_wheel_the_source_and_the_bill(self, released: Path) -> None:
         checked = run("sha256sum --check SHA256SUMS", released / "dist").splitlines()
         assert checked == [f"{WHEEL}: OK", f"{NAME}.cdx.json: OK", f"{NAME}.tar.gz: OK"]
+
+    def test_no_development_environment_is_built(self, released: Path) -> None:
+        assert list(released.glob(".venv*")) == []
+
+    def test_the_wheel_states_its_licence_and_carries_the_texts(self, released: Path) -> None:
+        info = zipfile.Path(released / "dist" / WHEEL, f"{NAME}.dist-info/")
+        assert "License-Expression: Apache-2.0" in (info / "METADATA").read_text().splitlines()
+        for name in ("LICENSE", "NOTICE"):
+            assert (info / "licenses" / name).read_bytes() == (ROOT / name).read_bytes()
 
     def test_another_clone_gives_the_same_bytes(self, released: Path, tmp_path: Path) -> None:
         run(f"umask 077; git clone -q {released} .; SOURCE_DATE_EPOCH=1 scripts/release", tmp_path)
@@ -117,8 +125,9 @@ class TestARealRelease:
     ) -> None:
         page = (ROOT / "docs" / "operations" / "install.md").read_text()
         (command,) = re.findall(rf"^\| {source} \| `(.*)` \|$", page, re.MULTILINE)
-        folder = {"a checkout": released, "a tag": tmp_path}.get(source, released / "dist")
+        folder = {"a checkout": released, "a commit": tmp_path}.get(source, released / "dist")
         run("python -m venv venv", tmp_path)
         programs = tmp_path / "venv" / "bin"
+        command = command.replace("COMMIT", run("git rev-parse HEAD", released).strip())
         run(command.replace("https://git.example/twinledger.git", str(released)), folder, programs)
         run(f"{programs}/twinledger twin --help", tmp_path, programs)

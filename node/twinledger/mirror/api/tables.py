@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import IO, Any, Final, cast
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 
 _FORMULA_STARTS: Final = tuple("=+-@\uff1d\uff0b\uff0d\uff20")
@@ -121,8 +122,12 @@ class Parquet:
 
     def __init__(self, columns: Sequence[Column]) -> None:
         # Not at the top: they take 50 MB of memory, and most mirrors never export Parquet.
-        import pyarrow as pa  # noqa: PLC0415
-        import pyarrow.parquet as pq  # noqa: PLC0415
+        try:
+            import pyarrow as pa  # noqa: PLC0415
+            import pyarrow.parquet as pq  # noqa: PLC0415
+        except ModuleNotFoundError as error:
+            detail = "Parquet needs the package pyarrow in the mirror's environment; CSV does not"
+            raise LedgerError(Code.MISSING_EXTRA, detail) from error
 
         types: dict[Kind, pa.DataType] = {
             Kind.TEXT: pa.string(),

@@ -3,12 +3,14 @@
 import csv
 import io
 import re
+import sys
 from typing import Any
 
 import pyarrow.parquet as pq
 import pytest
 
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.api.tables import Column, Csv, Kind, Parquet, time_columns
 
 VALUE = Column("value", Kind.VALUE, lambda item: item)
@@ -60,3 +62,10 @@ def test_parquet_loses_no_value_although_later_parts_have_other_types():
         "value": [1.5, 2.0, None, 2.0**53, None, None, None],
         "value:text": [None, None, "=a\0b", "9007199254740993", "true", '{"$time_us": 1}', None],
     }
+
+
+def test_parquet_without_its_library_is_refused_with_the_reason(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setitem(sys.modules, "pyarrow", None)
+    with pytest.raises(LedgerError, match="pyarrow") as refusal:
+        Parquet([VALUE])
+    assert refusal.value.code is Code.MISSING_EXTRA
