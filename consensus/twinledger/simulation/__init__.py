@@ -1,6 +1,6 @@
 """Deterministic simulation of a whole cluster: disks, network, clocks, clients and faults.
 
-It drives the pure core of `twinledger.consensus` through years of faults in minutes, and checks the
+It drives the pure core of `twinledger.consensus` through faults in simulated time, and checks the
 invariants after every event. A seed determines a *world* (one simulated run) completely. The
 simulation never reads a real clock, opens a file or socket, or starts a thread or an event loop.
 Every mistake of a core is raised, not counted.

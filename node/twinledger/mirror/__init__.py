@@ -1,7 +1,7 @@
 """A member's mirror: certified blocks in an SQL database, with REST and an explorer on top.
 
-It follows one node, executes nothing and holds no user's key. It can be deleted and rebuilt, and no
-query to it can slow consensus down (docs/design/mirror.md).
+It follows one node, executes nothing and holds no user's key. It can be rebuilt from the blocks
+that its node still has, and no query to it can slow consensus down (docs/design/mirror.md).
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `web` (who is

@@ -8,7 +8,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
 DOCS = ROOT / "docs"
-PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", *DOCS.rglob("*.md")])
+PAGES = sorted([*ROOT.glob("*.md"), *DOCS.rglob("*.md")])
 SOURCES = [ROOT, *(ROOT / top / "twinledger" for top in ("node", "consensus", "proto"))]
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
@@ -25,12 +25,14 @@ def anchors_of(page: Path) -> set[str]:
 
 
 def test_every_link_to_a_heading_leads_somewhere() -> None:
+    """As a git host names headings. scripts/docs checks the links into generated references."""
     anchors = {page: anchors_of(page) for page in PAGES}
     broken = [
         f"{page.relative_to(ROOT)}: {file}#{anchor}"
         for page in PAGES
         for file, anchor in re.findall(r"\]\(([^)#:\s]*)#([^)\s]+)", page.read_text())
-        if anchor not in anchors.get((page.parent / (file or page.name)).resolve(), ())
+        if "reference/" not in file
+        and anchor not in anchors.get((page.parent / (file or page.name)).resolve(), ())
     ]
     assert broken == []
 
@@ -39,8 +41,7 @@ def test_every_page_says_in_its_first_paragraph_whom_it_is_for() -> None:
     silent = [
         str(page.relative_to(DOCS))
         for page in DOCS.rglob("*.md")
-        if page.parent.name != "decisions"
-        and not re.search(r"(?:^\*?|[.?]\s)For ", page.read_text().split("\n\n")[1])
+        if not re.search(r"(?:^\*?|[.?]\s)For ", page.read_text().split("\n\n")[1])
     ]
     assert silent == []
 

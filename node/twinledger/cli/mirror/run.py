@@ -46,7 +46,8 @@ def run(
 
     It follows the node of its identity's member, or the one that --node names, and no other. The
     identity must be an auditor or an admin. It prints its address, and logs JSON lines to standard
-    error. It also starts while its node or its database is down, and waits for them.
+    error. It also starts while its node or its database is down, and waits for them. Unless you
+    give --timeout, it waits 10 seconds for an answer of its node, not the 30 of other commands.
     """
     logins = files.folder / LOGINS_FILE
     settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)

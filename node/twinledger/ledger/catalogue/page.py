@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import re
+
 from twinledger.ledger.catalogue import SECTIONS
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import Entry
 
-_HEAD = """# Errors
+_HEAD = """# Error codes
 
-For anyone who has met an error code.
-Every refusal carries a stable code: in the details of a gRPC error, in a receipt, in the output of
-every command with `--json`. Codes are never renamed. A detail may follow the sentence; in the
-answer to a call it is cut off after 512 bytes. This page is generated from the table in
-`twinledger.ledger.catalogue`, and a test checks that it is up to date:
+This page says what each error code means and what to do about it. For anyone who has met one.
 
-    python -m twinledger.ledger.catalogue.page > docs/errors.md
+Every refusal has a code, which never changes. It appears in the details of a gRPC error, in a
+receipt, in a REST error and in the output of a command with `--json`. A detail may follow the
+message. In the response to a call, the detail is cut off after 512 bytes.
+
+<!-- Generated: python -m twinledger.ledger.catalogue.page > docs/errors.md -->
 """
 
 
@@ -24,13 +26,13 @@ def render() -> str:
 
 
 def _render_section(title: str, entries: dict[Code, Entry]) -> str:
-    rows = [
-        f"| `{code}` | {entry.sentence}. | {entry.next_step} | {entry.status} |"
-        f" {'yes' if entry.waiting_helps else 'no'} |"
-        for code, entry in entries.items()
-    ]
-    head = ["| code | what happened | what to do | gRPC status | waiting helps |", "|---" * 5 + "|"]
-    return "\n".join([f"## {title}", "", *head, *rows, ""])
+    return "\n".join([f"## {title}\n", *(_render_entry(*each) for each in entries.items())])
+
+
+def _render_entry(code: Code, entry: Entry) -> str:
+    advice = re.sub(r"docs/([\w/-]+\.md)", r"[\1](\1)", entry.next_step)
+    retry = " The same request may succeed later." if entry.waiting_helps else ""
+    return f"### {code}\n\n{entry.sentence}. {advice}{retry} gRPC status: `{entry.status}`.\n"
 
 
 if __name__ == "__main__":

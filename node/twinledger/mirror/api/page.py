@@ -4,7 +4,8 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
-from typing import Any, Final
+from itertools import groupby
+from typing import Any, Final, NamedTuple
 
 from twinledger.mirror.api.schemas import Schema
 
@@ -25,38 +26,54 @@ nav a { display: block; padding: 2px 0 } nav { columns: 2 22rem }
 """
 
 
+class Section(NamedTuple):
+    """A route or a type. The manual's site shows the same sections as this page."""
+
+    topic: str
+    anchor: str
+    title: str
+    html: str
+
+
 def page(document: Mapping[str, Any]) -> str:
     """Returns the HTML of an OpenAPI description."""
     title = f"REST API of the {escape(document['info']['title'])}"
-    parts = (
+    links = (
+        f'<a href="#{each.anchor}"><code>{escape(each.title)}</code></a>'
+        for each in _operations(document["paths"])
+    )
+    parts = [
         '<!doctype html><html lang="en"><meta charset="utf-8">',
         '<meta name="viewport" content="width=device-width, initial-scale=1">',
         f"<title>{title}</title><style>{_STYLE}</style><main><h1>{title}</h1>",
         _paragraphs(document["info"]["description"]),
         '<p><a href="/api/v1/openapi.json">This as OpenAPI</a> · <a href="/">Explorer</a></p>',
-        *_operations(document["paths"]),
-        *_components(document["components"]),
-        "</main></html>",
-    )
-    return "\n".join(parts)
+        f'<nav aria-label="Routes">{"".join(links)}</nav>',
+    ]
+    for topic, of_topic in sections(document).items():
+        parts.append(f"<h2>{escape(topic)}</h2>")
+        parts += (
+            f'<section id="{escape(anchor)}"><h3>{escape(name)}</h3>{html}</section>'
+            for _, anchor, name, html in of_topic
+        )
+    return "\n".join([*parts, "</main></html>"])
 
 
-def _operations(paths: Mapping[str, Any]) -> Iterator[str]:
+def sections(document: Mapping[str, Any]) -> dict[str, list[Section]]:
+    """Returns the routes and then the types, by topic."""
+    every = [*_operations(document["paths"]), *_components(document["components"])]
+    return {topic: list(group) for topic, group in groupby(every, key=lambda each: each.topic)}
+
+
+def _operations(paths: Mapping[str, Any]) -> Iterator[Section]:
     by_topic: dict[str, dict[str, Any]] = {}
     for path, operations in paths.items():
         for method, operation in operations.items():
             by_topic.setdefault(operation["tags"][0], {})[f"{method.upper()} {path}"] = operation
-    links = (
-        f'<a href="#{operation["operationId"]}"><code>{escape(title)}</code></a>'
-        for operations in by_topic.values()
-        for title, operation in operations.items()
-    )
-    yield f'<nav aria-label="Routes">{"".join(links)}</nav>'
     for topic, operations in by_topic.items():
-        yield f"<h2>{escape(topic)}</h2>"
         for title, operation in operations.items():
-            text = operation["description"]
-            yield _section(operation["operationId"], title, text, _operation_rows(operation))
+            html = _body(operation["description"], _operation_rows(operation))
+            yield Section(topic, operation["operationId"], title, html)
 
 
 def _operation_rows(operation: Mapping[str, Any]) -> Iterator[str]:
@@ -87,16 +104,14 @@ def _media(media_type: str) -> str:
     return escape(re.split("[/.]", media_type)[-1])
 
 
-def _components(components: Mapping[str, Any]) -> Iterator[str]:
+def _components(components: Mapping[str, Any]) -> Iterator[Section]:
     logins = components["securitySchemes"].items()
     errors = components["responses"].items()
-    yield "<h2>For every route</h2>"
     rows = (_row(name, each["scheme"], each["description"]) for name, each in logins)
-    yield _section("logins", "Authorization", "", rows)
+    yield Section("For every route", "logins", "Authorization", "".join(rows))
     body = _type({"$ref": "/ErrorBody"})
     rows = (_row(status, body, each["description"]) for status, each in errors)
-    yield _section("errors", "Errors", "", rows)
-    yield "<h2>Types</h2>"
+    yield Section("For every route", "errors", "Errors", "".join(rows))
     for name, schema in components["schemas"].items():
         fields = [
             _row(field, _type(each), each.get("description", ""))
@@ -107,12 +122,11 @@ def _components(components: Mapping[str, Any]) -> Iterator[str]:
         for example in schema.get("examples", ()):
             text = escape(json.dumps(example, indent=2))
             fields.append(f"<details><summary>Example</summary><pre>{text}</pre></details>")
-        yield _section(name, name, schema.get("description", ""), fields)
+        yield Section("Types", name, name, _body(schema.get("description", ""), fields))
 
 
-def _section(anchor: str, title: str, text: str, rows: Iterable[str]) -> str:
-    heading = f'<section id="{escape(anchor)}"><h3>{escape(title)}</h3>'
-    return f"{heading}{_paragraphs(text)}{''.join(rows)}</section>"
+def _body(text: str, rows: Iterable[str]) -> str:
+    return _paragraphs(text) + "".join(rows)
 
 
 def _row(name: str, kind_html: str, text: str) -> str:
