@@ -301,6 +301,8 @@ def answers(claim: Any, question: Question) -> bool:
     """Returns whether a claim answers the question."""
     if claim.kind not in _KINDS.get(question.kind, (question.kind,)):
         return False
+    if (question.kind, claim.kind) == ("twin", "parts") and not question.fields.get("readable"):
+        return False  # the whole twin was asked for
     if getattr(claim, "opening", ()):
         return False  # a node must not slip a secret into a proof that is meant to be passed on
     fields = {name: value for name, value in question.fields.items() if value is not None}

@@ -139,9 +139,7 @@ async def prove_twin(
 
     height = await mirror.ask_at(identity, height, prepare)
     whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height))
-    claim = whole.proven.disclosed
-    if not isinstance(claim, TwinClaim):  # the SDK also accepts parts as an answer
-        raise LedgerError(Code.PROOF_INVALID, "the node proved only parts of the twin")
+    claim = cast("TwinClaim", whole.proven.disclosed)
     parts = await mirror.ask_at(identity, height, _readable_parts, claim)
     return whole if parts is None else await _first(mirror, identity, [parts])
 

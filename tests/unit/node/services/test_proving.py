@@ -64,6 +64,12 @@ def keys_of(claim: Any) -> dict[str, list[bytes]]:
     return {each.id: [leaf.leaf.key for leaf in each.leaves] for each in claim.twins}
 
 
+def test_parts_of_a_twin_do_not_pass_for_the_whole_twin(ledger: Ledger):
+    parts = ledger.ask(DEVICE, ask.readable_twin("pump-7"))
+    assert ask.answers(parts, ask.readable_twin("pump-7"))
+    assert not ask.answers(parts, ask.twin("pump-7"))
+
+
 def test_a_device_gets_proofs_of_what_it_may_read(ledger: Ledger):
     claim: Any = ledger.ask(DEVICE, ask.twin_property("pump-7", "reported/flow"))
     assert claim.leaf is not None
