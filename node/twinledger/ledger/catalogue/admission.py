@@ -7,7 +7,7 @@ from twinledger.ledger.catalogue.steps import Step
 ADMISSION: dict[Code, Entry] = {
     Code.POOL_FULL: Entry(
         "This node has too many transactions waiting to take another",
-        "Wait a moment and send it again; the same transaction never takes effect twice.",
+        "Wait a moment and send the same signed transaction again; it never takes effect twice.",
         FULL,
         waiting_helps=True,
     ),
