@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from sphinx.application import Sphinx
+from sphinx.builders.html import StandaloneHTMLBuilder
 
-from scripts.manual import commands, navigation, rest, sdk
+from scripts.manual import commands, navigation, rest, sdk, search
 
 project = "twinledger"
 root_doc = "README"
@@ -34,6 +35,9 @@ napoleon_use_ivar = True
 html_theme = "furo"
 html_title = "twinledger"
 html_static_path = ["static"]
+html_favicon = "static/icon.svg"
+templates_path = ["templates"]
+html_additional_pages = {"search": "search.html"}
 html_css_files = ["manual.css"]
 html_show_copyright = False
 html_copy_source = False
@@ -54,18 +58,27 @@ _REFERENCES: Final[dict[str, Callable[[], str]]] = {
 
 def _add_to_page(app: Sphinx, name: str, source: list[str]) -> None:
     if name in _REFERENCES:
-        source[0] += "\n" + _REFERENCES[name]()
+        # The last paragraph tells readers of the Markdown file where the reference is.
+        source[0] = source[0].rpartition("\n\n")[0] + "\n\n" + _REFERENCES[name]()
     source[0] += navigation.contents(Path(app.srcdir), name)
 
 
-def _add_index(app: Sphinx, error: Exception | None) -> None:
+def _without_own_search(app: Sphinx) -> None:
+    if isinstance(app.builder, StandaloneHTMLBuilder):
+        app.builder.search = False
+
+
+def _finish(app: Sphinx, error: Exception | None) -> None:
     if error is None and app.builder.format == "html":
         shutil.copy(app.outdir / f"{root_doc}.html", app.outdir / "index.html")
+        search.write_index(app.outdir, sorted(app.env.found_docs))
 
 
 def setup(app: Sphinx) -> None:
     """Connects the hooks."""
+    app.connect("builder-inited", _without_own_search)
     app.connect("source-read", _add_to_page)
     app.connect("autodoc-skip-member", sdk.is_hidden)
     app.connect("autodoc-process-signature", sdk.signature_as_written)
-    app.connect("build-finished", _add_index)
+    app.connect("doctree-read", sdk.add_prefixes)
+    app.connect("build-finished", _finish)

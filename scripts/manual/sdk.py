@@ -9,6 +9,8 @@ from types import ModuleType
 from typing import Any, Final
 from unittest.mock import Mock
 
+from sphinx import addnodes
+
 from twinledger import client, connectors
 from twinledger.client import former_names
 
@@ -16,6 +18,12 @@ _BLOCKING: Final = ("SyncBatcher", "SyncLedger", "SyncOperatedNode")
 """These repeat the calls of the asynchronous classes, which the page says once."""
 _CLIENTS: Final = ("connect", "connect_sync", "Ledger", "Batcher", "OperatedNode")
 """The names that stand with the calls. Only the SDK makes objects of these classes."""
+_PARTS: Final[dict[str, type]] = {"ledger": client.Ledger} | {
+    f"ledger.{name}": type(part)
+    for name, part in vars(client.Ledger(Mock(), Mock())).items()
+    if not name.startswith("_")
+}
+"""The class of a connected client and of each of its parts, by the name that a program uses."""
 _ALIASES: Final = {
     "Value": "A value to write: None, a bool, int, float, Decimal, str, bytes, date, datetime, "
     "Timestamp or enum member, or a sequence or mapping of values.",
@@ -27,10 +35,7 @@ _ALIASES: Final = {
 def calls() -> str:
     """Returns the Markdown of the client's calls, and of the functions that build their input."""
     sections = {"Connecting": _entry(client, "connect") + _entry(client, "connect_sync")}
-    sections["ledger"] = _client(client.Ledger)
-    for name, part in vars(client.Ledger(Mock(), Mock())).items():
-        if not name.startswith("_"):
-            sections[f"ledger.{name}"] = _client(type(part))
+    sections |= {name: _client(kind) for name, kind in _PARTS.items()}
     sections["A batcher"] = _client(client.Batcher)
     sections["A node's operator"] = _client(client.OperatedNode)
     for module in (client.operations, client.proofs):
@@ -90,24 +95,46 @@ def _markdown(sections: dict[str, str]) -> str:
     )
 
 
-def is_hidden(_app: object, _what: str, _name: str, member: Any, *_more: object) -> bool | None:
-    """Tells Sphinx to skip the names from before 1.0.0; None leaves the decision to it."""
+def is_hidden(_app: object, _what: str, name: str, member: Any, *_more: object) -> bool | None:
+    """Skips conversions of messages and names from before 1.0.0; None leaves it to Sphinx."""
     function = getattr(member, "fget", None) or getattr(member, "__func__", member)
-    return getattr(function, "__module__", "") == former_names.__name__ or None
+    is_former = getattr(function, "__module__", "") == former_names.__name__
+    return is_former or name in {"from_message", "to_message"} or None
 
 
 def signature_as_written(
-    _app: object, _what: str, _name: str, member: Any, *_more: object
+    _app: object, _what: str, _name: str, member: Any, _options: object, given: str | None, *_: str
 ) -> tuple[str, str] | None:
-    """Returns a function's parameters and result as in its source, where aliases have names."""
-    if inspect.isclass(member) and member.__module__.startswith("twinledger.connectors"):
-        member = member.__init__  # users construct these
-    function = inspect.unwrap(getattr(member, "__func__", member))
-    if not inspect.isfunction(function) or function.__code__.co_filename.startswith("<"):
-        return None  # generated, like the constructor of a dataclass
-    definition = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
-    if not isinstance(definition, ast.FunctionDef | ast.AsyncFunctionDef):
+    """Returns parameters and result as in the source, where aliases such as `Time` have names."""
+    member = inspect.unwrap(getattr(member, "__func__", member))
+    if given in {None, "", "()"} or not (inspect.isfunction(member) or inspect.isclass(member)):
         return None
-    parameters = re.sub(r"^(self|cls)\b(, )?", "", ast.unparse(definition.args))
-    returns = definition.returns if definition.name != "__init__" else None
-    return f"({parameters})", ast.unparse(returns) if returns else ""
+    definition = ast.parse(textwrap.dedent(inspect.getsource(member))).body[0]
+    if isinstance(definition, ast.FunctionDef | ast.AsyncFunctionDef):
+        return _parameters(definition), ast.unparse(definition.returns or ast.Constant(None))
+    body = definition.body if isinstance(definition, ast.ClassDef) else []
+    for each in body:
+        if isinstance(each, ast.FunctionDef) and each.name == "__init__":
+            return _parameters(each), ""
+    names = inspect.signature(member).parameters
+    fields = {ast.unparse(each.target): each for each in body if isinstance(each, ast.AnnAssign)}
+    if not names.keys() <= fields.keys():
+        return None
+    return f"({', '.join(ast.unparse(fields[name]) for name in names)})", ""
+
+
+def _parameters(function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
+    return re.sub(r"^\((self|cls)\b(, )?", "(", f"({ast.unparse(function.args)})")
+
+
+def add_prefixes(_app: object, page: addnodes.document) -> None:
+    """Shows a call as it is typed: `ledger.twins.create` instead of `create`."""
+    prefixes = {kind.__name__: name for name, kind in _PARTS.items()}
+    for signature in page.findall(addnodes.desc_signature):
+        module = signature.get("module") or ""
+        owner = signature.get("class", "")
+        prefix = prefixes.get(owner)
+        if not owner and module.endswith((".operations", ".proofs")):
+            prefix = module.rpartition(".")[2]
+        if prefix and (name := signature.next_node(addnodes.desc_name)):
+            signature.insert(signature.index(name), addnodes.desc_addname("", f"{prefix}."))
