@@ -127,7 +127,7 @@ def _parameters(function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
     return re.sub(r"^\((self|cls)\b(, )?", "(", f"({ast.unparse(function.args)})")
 
 
-def add_prefixes(_app: object, page: addnodes.document) -> None:
+def add_prefixes(_app: object, page: Any) -> None:
     """Shows a call as it is typed: `ledger.twins.create` instead of `create`."""
     prefixes = {kind.__name__: name for name, kind in _PARTS.items()}
     for signature in page.findall(addnodes.desc_signature):

@@ -42,7 +42,7 @@ def test_every_code_has_a_sentence_a_next_step_and_a_status(code: Code):
 
 def test_no_code_appears_in_two_sections_and_none_is_missing():
     assert sorted(CATALOGUE) == sorted(Code)
-    assert render().count("| `") == len(Code)
+    assert render().count("\n### ") == len(Code)
 
 
 def test_the_page_of_errors_is_up_to_date():

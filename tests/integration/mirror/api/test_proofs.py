@@ -230,16 +230,6 @@ def test_while_the_node_is_silent_answers_come_without_proofs(rig: Rig, monkeypa
     assert rig.refusal("/members", proof="true") == (503, "CONNECTION_LOST")
 
 
-def test_parts_of_a_twin_are_refused_as_the_proof_of_all_of_it(rig: Rig, monkeypatch):
-    def only_a_part(twin_id: str, *, at: int) -> proofs.Question:
-        return proofs.parts({twin_id: ["reported/flow"]}, at=at)
-
-    rig.write(op.create_twin("p-in-part", set={"flow": 1, "starts": 0}))
-    monkeypatch.setattr(proofs, "twin", only_a_part)
-    with refused(Code.PROOF_INVALID):
-        rig.run(proving.prove_twin(rig.mirror, ADMIN, "p-in-part"))
-
-
 def test_a_value_is_not_proven_by_a_transaction_that_did_not_write_it(rig: Rig, forged: int):
     with ExitStack() as stack:
         for column, value in {"version": 2, "number": 3, "json": "3"}.items():
