@@ -9,6 +9,7 @@ import pytest
 from tests.support.cli.running import Run
 from tests.unit.cli.written_commands import ALL, LEAVES, commands_of, understand
 from twinledger.cli.root import COMMANDS
+from twinledger.cli.shell import lazy_group
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 
 WITHOUT_JSON = {("node", "run"), ("mirror", "run")}
@@ -149,3 +150,14 @@ def test_a_missing_part_names_the_extra_that_brings_it(missing: str, verb: str, 
     assert "MISSING_EXTRA" in done.stderr
     assert f"to add the {extra} extra" in done.stderr
     assert "Traceback" not in done.stderr
+
+
+def test_a_checkout_is_advised_to_add_an_extra_with_its_own_script(tmp_path, monkeypatch) -> None:
+    environment = tmp_path / "my checkout" / ".venv"
+    environment.mkdir(parents=True)
+    (environment / "extra-quickstart").touch()
+    (environment.parent / "scripts").mkdir()
+    (environment.parent / "scripts" / "environment").write_text("echo $TWINLEDGER_EXTRAS")
+    monkeypatch.setattr(sys, "prefix", str(environment))
+    advice = ["bash", "-c", lazy_group._install_command("demo")]
+    assert subprocess.check_output(advice, text=True) == "demo\n"

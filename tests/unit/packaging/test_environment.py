@@ -184,6 +184,14 @@ def test_extras_are_added_when_they_are_wanted_and_dev_includes_all(checkout: Ch
     assert (checkout.root / ".venv" / "kept").exists()
 
 
+def test_a_rebuilt_environment_keeps_the_extras_that_it_had(checkout: Checkout) -> None:
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    checkout.run(TWINLEDGER_EXTRAS="node,mirror")
+    (checkout.root / "scripts" / "constraints.txt").write_text("two")
+    assert checkout.run(TWINLEDGER_EXTRAS="docs,node")[0] == 0
+    assert (checkout.root / "builds").read_text().split()[-1] == ".[docs,node,mirror]"
+
+
 def test_an_extra_whose_installation_failed_is_installed_again(checkout: Checkout) -> None:
     shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
     checkout.installs("[ -e repaired ] || [ $last != '.[dev]' ]")

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
 from itertools import groupby
+from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -154,11 +155,15 @@ def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
 def _install_command(extra: str) -> str:
     """Returns the command that adds an extra to this installation.
 
-    It names the extra's libraries and never twinledger itself: on a package index that name is not
-    ours, and the wheel or checkout that this copy came from may be gone or have changed.
+    For pip it names the extra's libraries, never twinledger itself: on a package index that name is
+    not ours, and the wheel or checkout that this copy came from may be gone or have changed.
     """
     from importlib import metadata
 
+    environment = Path(sys.prefix)
+    if environment.name == ".venv" and any(environment.glob("extra-*")):  # scripts/environment's
+        checkout = shlex.quote(str(environment.parent))
+        return f"(cd {checkout} && TWINLEDGER_EXTRAS={extra} source scripts/environment)"
     try:
         installed = metadata.distribution("twinledger")
     except metadata.PackageNotFoundError:  # run from the folders of a checkout
