@@ -74,8 +74,8 @@ def connect(
         discover: Fall back to the other nodes that the profile and the ledger name.
         insecure: Without a profile, use plaintext and do not authenticate the nodes. Without
             `chain_id`, the first node's chain is trusted. Meant for an insecure devnet.
-        verify: Prove every read under a certified head. If False, reads trust the node, which suits
-            those who run that node themselves.
+        verify: Check reads against a certified head; docs/sdk.md lists those that have no proof.
+            If False, reads trust the node, which suits those who run that node themselves.
 
     Raises:
         LedgerError: BAD_REQUEST for conflicting arguments; CONFIG_INVALID for a bad profile file;

@@ -60,7 +60,7 @@ logger = logging.getLogger(__name__)
 
 
 def _client_admission(authenticator: Authenticator) -> AdmissionControl:
-    """Returns an intake that shares the port between members' admins and other identities."""
+    """Returns limits that share the port between members' admins and other identities."""
     return AdmissionControl(
         TRANSACTIONS,
         bytes_each=_REQUEST_BYTES_EACH,
@@ -70,7 +70,7 @@ def _client_admission(authenticator: Authenticator) -> AdmissionControl:
 
 
 def _health_admission() -> AdmissionControl:
-    """Returns a separate intake for unauthenticated calls, so they cannot crowd out others."""
+    """Returns separate limits for unauthenticated calls, so they cannot crowd out others."""
     return AdmissionControl(
         TRANSACTIONS,
         bytes_each=8 * TRANSACTIONS,
@@ -83,7 +83,7 @@ def _health_admission() -> AdmissionControl:
 
 
 def _peer_admission() -> AdmissionControl:
-    """Returns an intake that gives every peer a share that no other peer can use."""
+    """Returns limits that give every peer a share that no other peer can use."""
     return AdmissionControl(
         ENTRIES,
         bytes_each=_REQUEST_BYTES_EACH,
@@ -159,7 +159,7 @@ class Ports:
             expect_bytes=self.connections.expect_bytes,
             on_refusal=service.refused,
         )
-        # An intake of their own, so that transfers never take the room of a peer's votes.
+        # Limits of their own, so that transfers never take the room of a peer's votes.
         holders = replace(peers, control=_peer_admission())
         content = HolderService(self._resources, components.holdings, components.transfers)
         server = partial(

@@ -1,6 +1,6 @@
 """Reads whose answers are proven: the client's default.
 
-Every answer is proven under a certified head that includes the writes acknowledged to this client.
+Answers are proven under a certified head that includes the writes acknowledged to this client.
 Completeness is proven for a twin, totals, a block, the consortium and the proposals, but not for
 lists, traces and watches: there a node can omit twins, identities or updates, but invent none.
 
@@ -69,7 +69,7 @@ _UNPROVABLE = "cannot be proven while certification waits; commands show it with
 
 
 class VerifiedReads:
-    """Reads that verify every answer with the light client."""
+    """Reads that verify their answers with the light client."""
 
     def __init__(self, session: Session, light: LightClient) -> None:
         self._session = session

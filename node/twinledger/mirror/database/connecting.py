@@ -280,7 +280,7 @@ def streamed(connection: Connection, query: Executable) -> Generator[list[Any], 
 
 
 def refuse_when_late(connection: Connection, *_statement: object) -> None:
-    """Ends a query of many short statements, none of which the database would interrupt."""
+    """Ends a read of many short statements, none of which the database would interrupt."""
     deadline = connection.get_execution_options().get("deadline")
     if deadline is not None and time.monotonic() > deadline:
         raise LedgerError(Code.QUESTION_TOO_SLOW)

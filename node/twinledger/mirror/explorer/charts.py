@@ -190,7 +190,7 @@ class TimeChart:
                 options["yAxis"]["axisLabel"].update(width=_NAME_WIDTH_PX, overflow="break")
 
     def on_drag(self, choose: Callable[[int, int], object]) -> None:
-        """Calls a function with the period across which the principal has dragged."""
+        """Calls a function with the period across which the user has dragged."""
 
         def dragged(event: GenericEventArguments) -> object:
             match event.args:

@@ -29,7 +29,7 @@ class PeriodFields:
         Tag("button", "button", action, type="submit")
 
     def fill(self, from_us: int, to_us: int) -> None:
-        """Shows a period in whole minutes, in each field that the principal has not changed."""
+        """Shows a period in whole minutes, in each field that the user has not changed."""
         for field, time_us in zip(self._fields, (from_us, to_us + MINUTE_US - 1), strict=True):
             time = viewer_zone.local(time_us)
             text = time.replace(tzinfo=None).isoformat(timespec="minutes") if time else ""

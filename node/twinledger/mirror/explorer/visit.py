@@ -34,7 +34,7 @@ _HOLDING: Final = {
     "pointerenter": ("mouse", True, "(e) => e.pointerType === 'mouse' && emit()"),
     "pointerleave": ("mouse", False, "() => emit()"),
 }
-"""The events with which a principal begins or ends to hold a region still."""
+"""The events with which a user begins or ends to hold a region still."""
 
 
 class Visit:

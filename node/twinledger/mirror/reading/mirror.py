@@ -86,7 +86,7 @@ class Mirror:
         self.streams = turns("live streams", 128, 32, waiting_s=0)
 
     @property
-    def questions(self) -> int:
+    def queries(self) -> int:
         """The number of queries that are running or waiting."""
         return self._threads.requests
 

@@ -26,7 +26,7 @@ class Principal:
         session: The key of the browser's session; None if there is none to log out of.
         credential: The password hash or public key that admitted it. If that changes, the visit
             ends. None for the mirror's own identity.
-        token_account: The name to which a token is charged; see `turns.account_of`.
+        token_account: The name to which a token is charged; see `concurrency_limiter.account_of`.
     """
 
     identity: IdentityName

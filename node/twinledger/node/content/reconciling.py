@@ -4,7 +4,7 @@ Blocks only say where to look. A pass over all paths, at the start and then now 
 whatever they did not announce: a snapshot's changes, an expired staging, a file that was deleted.
 Destroying has workers of its own, so no transfer delays an erasure.
 
-A survey takes time in proportion to a path's versions, which its authors choose. So each kind of
+A diff takes time in proportion to a path's versions, which its authors choose. So each kind of
 work is charged to the member that the content comes from, and gets only a share of the CPU.
 """
 
@@ -52,7 +52,7 @@ _SCRUB_PAUSE_S: Final = 0.2
 _FRESH_S: Final = 2.5
 _BATCH: Final = 256
 _BACKLOG_MAX: Final = 16_384
-"""The written keys, and one party's new versions, that may wait. A survey finds those beyond."""
+"""The written keys, and one party's new versions, that may wait. A diff finds those beyond."""
 _REMEMBERED_MAX: Final = 16_384
 _FAILURES_MAX: Final = 8
 """After so many versions of one path have failed, the others wait for the next attempt."""
@@ -77,10 +77,10 @@ class Reconciler:
     """The background work on this node's own store. Used by the event loop only."""
 
     def __init__(
-        self, holdings: Holdings, fetcher: Fetcher, surveyed: Callable[[Content], None]
+        self, holdings: Holdings, fetcher: Fetcher, compared: Callable[[Content], None]
     ) -> None:
-        """`surveyed` is called with each record whose holders may have changed."""
-        self._holdings, self._fetcher, self._surveyed = holdings, fetcher, surveyed
+        """`compared` is called with each record whose holders may have changed."""
+        self._holdings, self._fetcher, self._compared = holdings, fetcher, compared
         self._reviews = RetryQueue(self._review, workers_each=2)
         self._paths = RetryQueue(self._fetch_path, workers_each=2)
         self._versions = RetryQueue(self._fetch_version, workers_each=4)
@@ -89,7 +89,7 @@ class Reconciler:
         self._wake = asyncio.Event()
         self._pass_due = asyncio.Event()
         self._reviewed: OrderedDict[TwinPath, object] = OrderedDict()
-        """The holders with which paths were last reviewed. A mere put then needs no survey."""
+        """The holders with which paths were last reviewed. A mere put then needs no diff."""
         self._undestroyed: dict[TwinPath, int] = {}
         self.shortfalls: dict[TwinPath, Shortfall] = {}
 
@@ -117,7 +117,7 @@ class Reconciler:
         """Destroys what must go at a path, if it can, and has what is missing fetched.
 
         Returns:
-            A survey made afterwards.
+            A diff made afterwards.
         """
         now_us = self._holdings.clock.now_us()
         diff = await self._diff(path, party, now_us)
@@ -232,7 +232,7 @@ class Reconciler:
         self._reviewed.pop(path, None)
         diff = await self.tidy(path, party)
         if diff.content is not None:
-            self._surveyed(diff.content)
+            self._compared(diff.content)
             self._reviewed[path] = _terms(diff.content)
             if len(self._reviewed) > _REMEMBERED_MAX:
                 self._reviewed.popitem(last=False)
@@ -244,7 +244,7 @@ class Reconciler:
         """Compares a path's items, or only these, with the newest state.
 
         The state is read before the items are listed. An item that is begun later was permitted
-        by that state or a newer one, so a tidy survey is a true confirmation.
+        by that state or a newer one, so a tidy diff is a true confirmation.
         """
         holdings = self._holdings
         damaged, store = frozenset(holdings.damaged), holdings.store
@@ -309,7 +309,7 @@ class Reconciler:
     # Fetching.
 
     async def _fetch_version(self, party: str, reference: Reference) -> bool:
-        """Tries once for a new version. If that fails, its path's chore takes over."""
+        """Tries once for a new version. If that fails, its path's task takes over."""
         if not await succeeds(self._fetcher.fetch(reference)):
             self._paths.add(party, TwinPath.of(reference))
         return True

@@ -1,6 +1,6 @@
 """A fair queue of background work that is repeated, with growing pauses, until it succeeds.
 
-Each party has workers of its own, so one member's content cannot delay another's. A chore is only a
+Each party has workers of its own, so one member's content cannot delay another's. A task is only a
 key: it is queued at most once, and finds out from the state what is still to do. One that
 finds no room is dropped, so its owner must look for such work again now and then.
 """
@@ -19,7 +19,7 @@ FIRST_PAUSE_S: Final = 0.2
 LAST_PAUSE_S: Final = 120.0
 _GROWTH: Final = 1.5
 WAITING_MAX: Final = 32_768
-"""The chores of one party that wait or pause. A member can commit to content that never comes."""
+"""The tasks of one party that wait or pause. A member can commit to content that never comes."""
 
 Key = TypeVar("Key", bound=Hashable)
 
@@ -28,21 +28,21 @@ logger = logging.getLogger("twinledger.node.content.chores")  # operators filter
 
 @dataclass(slots=True)
 class RetryQueue(Generic[Key]):
-    """The chores of one kind. Used by the event loop only."""
+    """The tasks of one kind. Used by the event loop only."""
 
     work: Callable[[str, Key], Awaitable[bool]]
-    """Does a party's chore, and returns whether it is done. An exception counts as not done."""
+    """Does a party's task, and returns whether it is done. An exception counts as not done."""
     workers_each: int
     _queues: dict[str, OrderedDict[Key, None]] = field(default_factory=dict)
     _workers: dict[str, set[asyncio.Task[None]]] = field(default_factory=dict)
     _running: dict[Key, bool] = field(default_factory=dict)
-    """The chores under way, and whether each was added again meanwhile."""
+    """The tasks under way, and whether each was added again meanwhile."""
     _pauses: dict[Key, tuple[float, asyncio.TimerHandle, str]] = field(default_factory=dict)
     _pausing: Counter[str] = field(default_factory=Counter)
     _closed: bool = False
 
     def add(self, party: str, key: Key) -> None:
-        """Queues a chore, also one that pauses. One that is under way is done once more."""
+        """Queues a task, also one that pauses. One that is under way is done once more."""
         if self._closed:
             return
         if key in self._running:
@@ -56,7 +56,7 @@ class RetryQueue(Generic[Key]):
             workers.add(asyncio.create_task(self._work_for(party), name="content"))
 
     def queued(self, party: str) -> int:
-        """Returns how many chores of a party wait for a worker."""
+        """Returns how many tasks of a party wait for a worker."""
         return len(self._queues.get(party, ()))
 
     async def close(self) -> None:

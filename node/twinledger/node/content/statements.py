@@ -160,8 +160,8 @@ class Statements:
             return bool(kept and self._verify(kept, path, holder.member).confirms(holder.asked))
         return False
 
-    async def _collect(self, _party: str, chore: tuple[TwinPath, MemberName]) -> bool:
-        path, member = chore
+    async def _collect(self, _party: str, task: tuple[TwinPath, MemberName]) -> bool:
+        path, member = task
         holder = await self.holdings.check(_PARTY, partial(self._owing, path, member))
         if holder is None or self.channels.consortium().member(member) is None:
             return True

@@ -27,9 +27,9 @@ from twinledger.twins.content.records import (
 from twinledger.twins.content.rights import may_hold
 
 MISSING_MAX: Final = 4096
-"""How many of a path's missing versions a survey names. The older ones follow afterwards."""
+"""How many of a path's missing versions a diff names. The older ones follow afterwards."""
 DUE_MAX: Final = 16_384
-"""How many items to destroy a survey names, of either kind. The next survey names the others."""
+"""How many items to destroy a diff names, of either kind. The next diff names the others."""
 EXPIRY_MARGIN_US: Final = 60_000_000
 """A transaction that was ordered just before its staging expired may be committed just after."""
 

@@ -193,9 +193,10 @@ class Submission:
     ) -> list[_Submitted]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
-        To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
-        yields to the event loop. Bytes that do not parse get an empty id. `reserved` holds the
-        parts of the pool that the caller has reserved for them, if any; they are released.
+        To learn the outcome of one that is Waiting, the caller must subscribe to the notifier
+        before it yields to the event loop. Bytes that do not parse get an empty id. `reserved`
+        holds the parts of the pool that the caller has reserved for them, if any; they are
+        released.
         """
         is_busy = len(self.pool) > 0
         held = deque(reserved or [0] * len(raws))

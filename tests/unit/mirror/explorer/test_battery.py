@@ -178,14 +178,14 @@ def test_a_comparison_doubts_a_figure_with_backdated_or_too_few_readings(fleet: 
 def test_versions_of_a_kind_keep_its_name_and_other_namesakes_have_their_ids():
     def names(*ids: str) -> list[str]:
         used = tuple(ModelInUse(each, "Battery pack", 1) for each in ids)
-        return [*twins.model_names(twins.Menus(used, [], [])).values()]
+        return [*twins.model_names(twins.Facets(used, [], [])).values()]
 
     assert names(PACK, PACK_2) == [f"Battery pack, from version {n} (1)" for n in (1, 2)]
     assert names(PACK, ODD) == [f"{PACK} (1)", f"{ODD} (1)"]
 
 
 def test_a_chosen_kind_has_its_name_although_no_twin_has_exactly_that_model(fleet: Mirrored):
-    assert PACK_2 in twins.model_names(ask(fleet, twins.load_menus, PACK_2))
+    assert PACK_2 in twins.model_names(ask(fleet, twins.load_facets, PACK_2))
 
 
 def test_the_fields_of_an_object_and_the_value_of_a_command_have_the_models_words():

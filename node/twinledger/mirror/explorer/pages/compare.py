@@ -219,7 +219,7 @@ async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
 async def show(visit: Visit) -> None:
     """Fills the page."""
     model = visit.parameter("model")
-    choices = await visit.ask(twins.load_menus, model)
+    choices = await visit.ask(twins.load_facets, model)
     where = Filter(model=model or None, subtypes=True)
     quantities = await visit.ask(_comparable, where, choices.quantities)
     subtitle = "Which twin had the most in a period, who reported it, and the proof."

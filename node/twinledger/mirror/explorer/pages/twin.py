@@ -176,7 +176,7 @@ class _TwinPage:
             self._proving = background_tasks.create(self._prove(value, rest_s), name="proof")
 
     async def keep_up(self) -> None:
-        """Shows new updates, unless the principal is looking at the past."""
+        """Shows new updates, unless the user is looking at the past."""
         if self._slider.at_us is not None:
             return
         before = _marks_of_change(self._twin)

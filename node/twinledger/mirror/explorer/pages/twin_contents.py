@@ -62,7 +62,7 @@ def lock() -> None:
 
 
 def refusal(detail: ContentDetail) -> None:
-    """Adds why the principal does not get something, with the next step as its title."""
+    """Adds why the user does not get something, with the next step as its title."""
     code = Code(detail.refusal or Code.NOT_A_READER)
     tone = "quiet" if code in (Code.NOT_A_READER, Code.CONTENT_ERASED) else "attention"
     elements.text(refusal_text(detail), tone).set(title=CATALOGUE[code].next_step)

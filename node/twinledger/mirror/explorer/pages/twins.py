@@ -34,7 +34,7 @@ _OPTIONS_MAX: Final = 200
 _CHIPS_MAX: Final = 8
 
 
-class Menus(NamedTuple):
+class Facets(NamedTuple):
     """The choices of a form. `quantities` are those of the chosen model, series first."""
 
     models: tuple[ModelInUse, ...]
@@ -42,7 +42,7 @@ class Menus(NamedTuple):
     quantities: list[Quantity]
 
 
-def load_menus(view: View, model: str) -> Menus:
+def load_facets(view: View, model: str) -> Facets:
     """Returns the choices of a form, given the chosen model or an empty text."""
     quantities = facets.most_held(
         view, filters.parse(filters.with_subtypes([("model", model)] if model else []))
@@ -59,7 +59,7 @@ def load_menus(view: View, model: str) -> Menus:
         replace(each, twins=sum(counts.get(m, 0) for m in model_scope.family_of(view, each.model)))
         for each in listed
     )
-    return Menus(with_subtypes, owners, ordered)
+    return Facets(with_subtypes, owners, ordered)
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
@@ -68,7 +68,7 @@ def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
     return filters.with_subtypes(pairs + filters.search_terms(visit.parameter("q")))
 
 
-def model_names(choices: Menus) -> dict[str, str]:
+def model_names(choices: Facets) -> dict[str, str]:
     """Returns each model's name and count. Namesakes have their versions, or else their ids."""
     names = {x.model: x.label or words.model(x.model) for x in choices.models if x.model}
 
@@ -83,7 +83,7 @@ def model_names(choices: Menus) -> dict[str, str]:
     return {x.model: f"{unique(x.model)} ({x.twins:,})" for x in choices.models if x.model}
 
 
-def kinds(visit: Visit, choices: Menus) -> None:
+def kinds(visit: Visit, choices: Facets) -> None:
     """Adds the most used models as links. Choosing one drops the order."""
     chosen, names = visit.parameter("model"), model_names(choices)
     models = dict(islice(names.items(), _CHIPS_MAX))
@@ -97,7 +97,7 @@ def kinds(visit: Visit, choices: Menus) -> None:
             link.set(aria_current=True if model == chosen else None)
 
 
-def model_and_owner(visit: Visit, choices: Menus) -> None:
+def model_and_owner(visit: Visit, choices: Facets) -> None:
     """Adds the choice of an owner to a form, and of a model if `kinds` does not show them all."""
     model, models, owner = visit.parameter("model"), model_names(choices), visit.parameter("owner")
     if len(models) > _CHIPS_MAX:
@@ -144,7 +144,7 @@ def _listing(
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    choices = await visit.ask(load_menus, visit.parameter("model"))
+    choices = await visit.ask(load_facets, visit.parameter("model"))
     sort, after = visit.parameter("sort", "id"), visit.parameter("after") or None
     with frame.heading("Twins").actions:
         switch(visit, "Compare over a period", "/compare")
