@@ -155,7 +155,7 @@ def test_a_missing_part_names_the_extra_that_brings_it(missing: str, verb: str, 
 def test_a_checkout_is_advised_to_add_an_extra_with_its_own_script(tmp_path, monkeypatch) -> None:
     environment = tmp_path / "my checkout" / ".venv"
     environment.mkdir(parents=True)
-    (environment / "extra-quickstart").touch()
+    (environment / "ready").touch()
     (environment.parent / "scripts").mkdir()
     (environment.parent / "scripts" / "environment").write_text("echo $TWINLEDGER_EXTRAS")
     monkeypatch.setattr(sys, "prefix", str(environment))

@@ -36,7 +36,7 @@ case "$*" in
     *_base_executable*) cat "${{0%/bin/*}}/base" ;;
     "-m pip "*"--only-binary :all: plyvel") {wheel} ;;
     "-m pip "*"index versions plyvel") {index} ;;
-    "-m pip "*".txt pip" | "-m pip "*".txt mypy setuptools") ;;
+    "-m pip "*"hatchling pip" | "-m pip "*".txt mypy setuptools") ;;
     "-m twinledger.compiled") echo compile >>compilations; {compile} ;;
     "-m pip "*)
         for last; do :; done
@@ -180,7 +180,7 @@ def test_extras_are_added_when_they_are_wanted_and_dev_includes_all(checkout: Ch
     for extras in ("quickstart", "quickstart,node,mirror", "node", "", "docs"):
         assert checkout.run(TWINLEDGER_EXTRAS=extras)[0] == 0
     installed = (checkout.root / "builds").read_text().split()
-    assert installed == [".[quickstart]", ".[node,mirror]", ".[dev]"]
+    assert installed == [".[quickstart]", ".[quickstart,node,mirror]", ".[dev]"]
     assert (checkout.root / ".venv" / "kept").exists()
 
 
@@ -188,8 +188,19 @@ def test_a_rebuilt_environment_keeps_the_extras_that_it_had(checkout: Checkout) 
     shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
     checkout.run(TWINLEDGER_EXTRAS="node,mirror")
     (checkout.root / "scripts" / "constraints.txt").write_text("two")
+    checkout.installs("exit 1")
+    assert checkout.run(TWINLEDGER_EXTRAS="connectors")[0] == 1
+    checkout.installs()
     assert checkout.run(TWINLEDGER_EXTRAS="docs,node")[0] == 0
-    assert (checkout.root / "builds").read_text().split()[-1] == ".[docs,node,mirror]"
+    assert (checkout.root / "builds").read_text().split()[-1] == ".[node,mirror,docs]"
+
+
+def test_an_environment_without_a_record_of_extras_is_rebuilt_whole(checkout: Checkout) -> None:
+    checkout.run()
+    (checkout.root / ".venv" / "extras").unlink()
+    shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
+    assert checkout.run(TWINLEDGER_EXTRAS="quickstart")[0] == 0
+    assert (checkout.root / "builds").read_text().split() == [".[dev]", ".[dev]"]
 
 
 def test_an_extra_whose_installation_failed_is_installed_again(checkout: Checkout) -> None:

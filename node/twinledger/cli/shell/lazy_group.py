@@ -161,7 +161,7 @@ def _install_command(extra: str) -> str:
     from importlib import metadata
 
     environment = Path(sys.prefix)
-    if environment.name == ".venv" and any(environment.glob("extra-*")):  # scripts/environment's
+    if environment.name == ".venv" and (environment / "ready").exists():  # scripts/environment's
         checkout = shlex.quote(str(environment.parent))
         return f"(cd {checkout} && TWINLEDGER_EXTRAS={extra} source scripts/environment)"
     try:

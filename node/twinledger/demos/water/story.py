@@ -95,7 +95,6 @@ async def play(stage: Stage) -> Ending:
 
 async def _build(stage: Stage) -> Waterworks:
     """Admits everyone and registers the models; then each member creates and relates its twins."""
-    stage.devnet.mirror.start(stage.devnet.layout)  # it loads while wntr does, on another core
     network, _ = await asyncio.to_thread(hydraulics.simulate_net3)
     gateways = assign_gateways(network)
     keys = await stage.admit(scenario.roles(gateways))
