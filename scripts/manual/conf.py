@@ -3,6 +3,7 @@
 The files in `docs` are plain Markdown, so everything that only Sphinx understands is added here.
 """
 
+import re
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -54,12 +55,13 @@ _REFERENCES: Final[dict[str, Callable[[], str]]] = {
     "reference/sdk-types": sdk.types,
     "reference/rest": rest.reference,
 }
+_PLACEHOLDER: Final = re.compile(r"^The site that `scripts/docs` serves .*$", re.MULTILINE)
+"""The line that tells readers of a reference's Markdown file where its content is."""
 
 
 def _add_to_page(app: Sphinx, name: str, source: list[str]) -> None:
     if name in _REFERENCES:
-        # The last paragraph tells readers of the Markdown file where the reference is.
-        source[0] = source[0].rpartition("\n\n")[0] + "\n\n" + _REFERENCES[name]()
+        source[0] = _PLACEHOLDER.sub("", source[0]) + "\n" + _REFERENCES[name]()
     source[0] += navigation.contents(Path(app.srcdir), name)
 
 

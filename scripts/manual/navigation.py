@@ -26,11 +26,13 @@ def contents(docs: Path, name: str) -> str:
 def _pages(folder: Path, text: str) -> list[str]:
     """Returns the linked pages below a folder, except those that a nearer index lists."""
     linked = map(Path, dict.fromkeys(_LINKED_PAGE.findall(text)))
-    return [
-        str(page)
-        for page in linked
-        if page.name in {_INDEX, str(page)} or not (folder / page.parent / f"{_INDEX}.md").exists()
-    ]
+    return [str(page) for page in linked if _index_of(folder / page) == folder]
+
+
+def _index_of(page: Path) -> Path:
+    """Returns the nearest folder with an index that can list a page; none lists itself."""
+    folders = page.parents[1:] if page.name == _INDEX else page.parents
+    return next(folder for folder in folders if (folder / f"{_INDEX}.md").exists())
 
 
 def _table(pages: list[str], caption: str = "") -> str:

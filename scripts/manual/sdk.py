@@ -23,7 +23,10 @@ _PARTS: Final[dict[str, type]] = {"ledger": client.Ledger} | {
     for name, part in vars(client.Ledger(Mock(), Mock())).items()
     if not name.startswith("_")
 }
-"""The class of a connected client and of each of its parts, by the name that a program uses."""
+"""The class of a connected client and of each of its parts, by the name that a program uses.
+
+The parts exist only on an object, so one is made without a connection.
+"""
 _ALIASES: Final = {
     "Value": "A value to write: None, a bool, int, float, Decimal, str, bytes, date, datetime, "
     "Timestamp or enum member, or a sequence or mapping of values.",

@@ -53,6 +53,8 @@ def _passages(site: Path, file: str) -> Iterator[Passage]:
     for part in reversed(article.select("section, dl.py:not(.attribute, .property)")):
         title, anchor = _heading(part)
         if text := " ".join(part.extract().get_text().split()):
+            if {"method", "function"} & set(part.get_attribute_list("class")):
+                text = f"Python call and arguments: {text}"  # people search with these words
             yield Passage(page, title, f"{file}#{anchor}", text)
 
 

@@ -2,26 +2,30 @@
 import * as pagefind from "../pagefind/pagefind.js";
 
 const RESULTS_MAX = 20;
+const COMPLETE_MAX = 4;
+const QUERY_MAX = 200;
 const WORDS_MAX = 10;
 const FILLERS = new Set(
-  ("a an and are can do does for how i in is it mean means me my of on or should take takes the " +
+  ("a an and are can do does for from get how i in is it mean means me my of on or should take takes the " +
     "this to what when where which who why with").split(" "),
 );
 
-// Pagefind requires every word. If that finds little, passages that lack one word follow.
+// Pagefind requires every word, but a question often has one that its answer lacks. So the passages
+// with all words are followed by those with some, ranked by the sum of the words' scores.
 async function find(query) {
   const typed = query.split(/[\s?]+/).filter(Boolean).slice(0, WORDS_MAX);
   const meaningful = typed.filter((word) => !FILLERS.has(word.toLowerCase()));
   const words = meaningful.length ? meaningful : typed;
-  const search = async (some) => (await pagefind.search(some.join(" "))).results;
-  let results = words.length ? await search(words) : [];
-  if (results.length < RESULTS_MAX && words.length > 1) {
-    const near = await Promise.all(words.map((_, at) => search(words.filter((_, i) => i !== at))));
-    results = results.concat(near.flat().sort((a, b) => b.score - a.score));
+  const search = async (text) => (await pagefind.search(text)).results;
+  const ranked = new Map();
+  for (const result of (await Promise.all(words.map(search))).flat()) {
+    const score = result.score + (ranked.get(result.id)?.score ?? 0);
+    ranked.set(result.id, { ...result, score });
   }
-  const seen = new Set();
-  const unique = results.filter(({ id }) => !seen.has(id) && seen.add(id));
-  return Promise.all(unique.slice(0, RESULTS_MAX).map((result) => result.data()));
+  const complete = (await search(words.join(" "))).slice(0, COMPLETE_MAX);
+  for (const { id } of complete) ranked.delete(id);
+  const results = [...complete, ...[...ranked.values()].sort((a, b) => b.score - a.score)];
+  return Promise.all(results.slice(0, RESULTS_MAX).map((result) => result.data()));
 }
 
 function entry({ meta, excerpt }) {
@@ -34,10 +38,12 @@ function entry({ meta, excerpt }) {
   return item;
 }
 
-const query = new URLSearchParams(location.search).get("q") ?? "";
+const query = (new URLSearchParams(location.search).get("q") ?? "").trim().slice(0, QUERY_MAX);
 const status = document.getElementById("search-status");
-document.querySelector("input.sidebar-search").value = query;
-status.textContent = "Searching…";
-const passages = await find(query);
-status.textContent = passages.length ? `Results for “${query}”` : "Nothing was found. Try other words.";
-document.querySelector("ul.search").append(...passages.map(entry));
+for (const box of document.querySelectorAll("input[name=q]")) box.value = query;
+status.textContent = query ? "Searching…" : "Type a task, a command, a call or an error code.";
+if (query) {
+  const passages = await find(query);
+  status.textContent = passages.length ? "Results, best first:" : "Nothing was found. Try other words.";
+  document.querySelector("ul.search").append(...passages.map(entry));
+}
