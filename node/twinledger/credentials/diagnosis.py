@@ -8,7 +8,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -48,10 +48,10 @@ class Handshake:
 def probe(address: str, expected: Expected, own: Credential | None) -> Handshake:
     """Tries a handshake as a channel with these arguments would; blocks for some seconds."""
     try:
-        with socket.create_connection(host_and_port(address), _CONNECT_SECONDS) as raw:
-            raw.settimeout(_ANSWER_SECONDS)
-            with _context(own).wrap_socket(raw, server_hostname=_name(expected)) as tls:
-                return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))
+        with _connected(address, _context(own), _name(expected)) as tls:
+            tls.settimeout(_ANSWER_SECONDS)
+            tls.do_handshake()
+            return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))
     except ssl.SSLEOFError:
         return Handshake(answered=False)
     except ssl.SSLError:
@@ -106,6 +106,20 @@ def _context(own: Credential | None) -> ssl.SSLContext:
     if own is not None:
         own.load_into(context)
     return context
+
+
+def _connected(address: str, context: ssl.SSLContext, name: str | None) -> ssl.SSLSocket:
+    """Returns a connection to the first of a host's addresses that accepts one."""
+    for family, *_, target in socket.getaddrinfo(*host_and_port(address), type=socket.SOCK_STREAM):
+        with suppress(OSError), ExitStack() as cleanup:
+            # Wrapped first: wrapping a connection that was just reset leaks its descriptor.
+            raw = cleanup.enter_context(socket.socket(family))
+            tls = context.wrap_socket(raw, server_hostname=name, do_handshake_on_connect=False)
+            cleanup.enter_context(tls).settimeout(_CONNECT_SECONDS)
+            tls.connect(target)
+            cleanup.pop_all()
+            return tls
+    raise ConnectionError(address)
 
 
 def _name(expected: Expected) -> str | None:

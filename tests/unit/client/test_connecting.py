@@ -1,6 +1,9 @@
 """Connecting: which chain, which nodes, and errors that are always ours."""
 
+import gc
+import select
 import socket
+import struct
 from pathlib import Path
 
 import grpc
@@ -137,3 +140,20 @@ async def test_a_closed_client_says_so(node: FakeNode, identity: Identity) -> No
         pass
     with refused(Code.BAD_REQUEST):
         await ledger.head()
+
+
+def test_a_probe_that_is_reset_at_once_leaves_no_socket_open(monkeypatch) -> None:
+    """An open one would warn when it is collected, and warnings are errors."""
+    real_connect = socket.socket.connect
+
+    def connect_and_reset(client: socket.socket, address: tuple[str, int]) -> None:
+        real_connect(client, address)
+        with server.accept()[0] as accepted:
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        select.select([client], [], [], 60)
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        monkeypatch.setattr(socket.socket, "connect", connect_and_reset)
+        handshake = probe(f"127.0.0.1:{server.getsockname()[1]}", None, None)
+    gc.collect()
+    assert not handshake.answered
