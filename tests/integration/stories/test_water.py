@@ -14,7 +14,7 @@ from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks
 
 @pytest.mark.parametrize(
     ("short", "steps", "forecast"),
-    [(True, 7, 4), pytest.param(False, 25, 16, marks=pytest.mark.full)],
+    [(True, 7, 4), pytest.param(False, 13, 8, marks=pytest.mark.full)],
 )
 def test_a_day_survives_the_loss_of_the_leader_and_its_forecast_is_scored(
     tmp_path: Path, short: bool, steps: int, forecast: int

@@ -60,8 +60,8 @@ class Waterworks:
 
 
 async def play(stage: Stage) -> Ending:
-    """Plays yesterday. The gateways report every hour, or every four hours in the short form."""
-    steps = range(0, 24 * _STEPS_PER_HOUR + 1, (4 if stage.short else 1) * _STEPS_PER_HOUR)
+    """Plays yesterday. The gateways report every two hours, or every four in the short form."""
+    steps = range(0, 24 * _STEPS_PER_HOUR + 1, (4 if stage.short else 2) * _STEPS_PER_HOUR)
     morning = [step for step in steps if step <= _CLOSING_STEP]
     later = steps[len(morning) :]
 
