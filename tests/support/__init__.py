@@ -1,4 +1,4 @@
-"""What the tests of several folders share, by topic. Each subfolder says what it holds.
+"""Fixtures and helpers that several test folders share, with a subfolder for each topic.
 
 No test imports another test. A module that only one folder uses stays beside its tests; once a
 second folder needs it, it moves here. Nothing here imports from a folder of tests.

@@ -211,7 +211,7 @@ def claim_of(builder: Builder, height: int, index: int) -> TransactionClaim:
 
 
 def spoilt(raw: bytes) -> list[bytes]:
-    """What a hostile leader puts beside a transaction: the same body, and yet not it."""
+    """Returns forged copies of a transaction with the same body, as a hostile leader might add."""
     signed = read_message(SignedTransaction, raw)
     body_twice = assemble(signed.body, []) + raw
     return [assemble(signed.body, [bytes(64)]), body_twice]

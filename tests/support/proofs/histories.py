@@ -26,7 +26,7 @@ def grown() -> World:
 
 
 def head(world: World, size: int = 0, *, since: int = 0, without: tuple[str, ...] = ()) -> bytes:
-    """What a node answers whose newest certified head has a size, asked from another one."""
+    """Returns the answer of a node with one certified size to a client that trusts another."""
     builder = world.builder(size or None, without=without)
     return builder.bundle(builder.head_claim(), since)
 

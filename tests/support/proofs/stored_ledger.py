@@ -157,7 +157,7 @@ class Ledger(Chain):
     def answer(
         self, who: Signer, message: pb.ProveRequest, certificate: Certificate | None = None
     ) -> pb.ProveResponse:
-        """What the node answers; the newest certificate that it knows is of its newest block."""
+        """Returns the node's answer, with its newest block certified."""
         store = self.stored.store
         authenticator = Authenticator(
             store, self.genesis.chain_id, "utility-1", "utility", Clock(lambda: START_US)

@@ -68,3 +68,16 @@ def test_the_servers_accept_no_older_minor_version_of_a_library_than_the_tested_
             if library.name != "twinledger":
                 [oldest] = (each.version for each in library.specifier if each.operator == ">=")
                 assert Version(oldest).release[:2] == Version(version(library.name)).release[:2]
+
+
+def test_the_quickstart_installs_only_the_libraries_of_a_node_a_mirror_and_its_story() -> None:
+    def libraries(extra: str) -> set[str]:
+        names = set[str]()
+        for each in map(Requirement, EXTRAS[extra]):
+            names = names.union(*map(libraries, each.extras if each.name == "twinledger" else ()))
+            names.add(each.name)
+        return names
+
+    added = libraries("quickstart") - libraries("node") - (libraries("mirror") - {"pyarrow"})
+    assert added == {"six", "wntr"}
+    assert "TWINLEDGER_EXTRAS=quickstart " in (ROOT / "scripts" / "quickstart").read_text()

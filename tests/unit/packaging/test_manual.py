@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from scripts.manual import commands, navigation, rest
+from scripts.manual import commands, navigation, rest, sdk
 from tests.support.mirror.browser import launched, watched
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -38,6 +38,15 @@ def test_the_reference_has_every_released_route() -> None:
     headings = rest.reference().splitlines()
     assert len(routes) > 30
     assert [each for each in routes if f"### {each[0].upper()} {each[1]}" not in headings] == []
+
+
+def test_the_reference_has_every_released_class_and_function_of_the_sdk() -> None:
+    released = re.findall(r"^sdk (?:client|connectors)\.(\w+)(?:\(\))?:", RELEASED, re.MULTILINE)
+    listed = re.findall(
+        r"^(?:\.\. \w+::|##) \S*?(\w+)(?:\(\))?$", sdk.calls() + sdk.types(), re.MULTILINE
+    )
+    assert len(released) > 80
+    assert set(released) - set(listed) == {"SyncBatcher", "SyncLedger", "SyncOperatedNode"}
 
 
 def test_the_sidebar_lists_a_page_under_its_nearest_index_only(tmp_path: Path) -> None:

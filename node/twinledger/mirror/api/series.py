@@ -126,6 +126,19 @@ def _local_time(tz: str | None, field: str) -> tuple[Column, ...]:
     return () if tz is None else (column,)
 
 
+_Every = Annotated[
+    str | None,
+    Query(
+        description="Send count, min, max, sum, mean, first and last for buckets of this length"
+        " instead, such as `30s`, `5m`, `1h`, `1d`, `1w`, `1mo` or `1y`. They come in one"
+        " answer, without pages."
+    ),
+]
+_Increase = Annotated[
+    bool, Query(description="Add how much a counter rose in each bucket. A fall is a reset.")
+]
+
+
 @router.get("/twins/{twin}/samples/{path:path}", **describe(Page[Sample] | Chart, files=True))
 async def list_samples(
     asker: Asker,
@@ -134,20 +147,11 @@ async def list_samples(
     path: ValuePath,
     start: From = None,
     to: To = None,
-    every: Annotated[
-        str | None,
-        Query(
-            description="Send count, min, max, sum, mean, first and last for buckets of this length"
-            " instead, such as `30s`, `5m`, `1h`, `1d`, `1w`, `1mo` or `1y`. They come in one"
-            " answer, without pages."
-        ),
-    ] = None,
+    every: _Every = None,
     tz: Zone = None,
     to_unit: Unit = None,
     all_columns: AllColumns = False,
-    increase: Annotated[
-        bool, Query(description="Add how much a counter rose in each bucket. A fall is a reset.")
-    ] = False,
+    increase: _Increase = False,
     at: At = None,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""

@@ -53,7 +53,7 @@ def seats(members: int, quorum: int = 0) -> WitnessSet:
 def endorsed(
     before: SigningKey, after: SigningKey, name: str, admin: SigningKey
 ) -> dict[bytes, Endorsement]:
-    """What the ledger keeps when a witness's key takes over."""
+    """Returns the ledger's record of a witness's new key."""
     old, new = before.public_key, after.public_key
     signature = endorse(admin, ORIGIN, old, new, name)
     return {old: Endorsement(old, new, name, admin.public_key, signature)}

@@ -29,7 +29,7 @@ Ledger = dict[bytes, Endorsement]
 
 
 def admitted(newcomer: SigningKey, name: str, admin: SigningKey) -> dict[bytes, Endorsement]:
-    """What the ledger keeps when an admin brings in another one, or another key of one."""
+    """Returns the ledger's record of an admin admitting another admin or key."""
     (made,) = endorsed(admin, newcomer, name, admin).values()
     return {newcomer.public_key: made}
 
