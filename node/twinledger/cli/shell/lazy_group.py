@@ -25,6 +25,7 @@ _OUTPUT_ERRORS: Final = {
 }
 """The codes for errors in writing the output, which may be redirected to a file."""
 
+_EXCHANGE_LIBRARIES = ("basyx", "charset_normalizer", "pyarrow", "python_calamine", "xlsxwriter")
 _NODE_LIBRARIES: Final = frozenset(
     {"grpc_health", "grpc_reflection", "plyvel", "psutil", "pydantic"}
 )
@@ -146,6 +147,8 @@ def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
         return error
     if extra == "client" and library in _NODE_LIBRARIES:
         extra = "node"
+    if extra == "client" and library in _EXCHANGE_LIBRARIES:
+        extra = "exchange"
     detail = (
         f"no module named {error.name}; run `{_install_command(extra)}` to add the {extra} extra"
     )

@@ -15,6 +15,7 @@ from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.connectors import CONNECTORS
 from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
 from twinledger.ledger.catalogue.entry import Entry
+from twinledger.ledger.catalogue.exchange import EXCHANGE
 from twinledger.ledger.catalogue.governance import GOVERNANCE, RECOVERY
 from twinledger.ledger.catalogue.identities import IDENTITIES
 from twinledger.ledger.catalogue.mirror import MIRROR
@@ -45,6 +46,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Nodes and their data": NODE,
     "Mirrors": MIRROR,
     "Connectors": CONNECTORS,
+    "Imports and exports": EXCHANGE,
     "The client's side": CLIENT,
 }
 

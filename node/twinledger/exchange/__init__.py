@@ -1,0 +1,10 @@
+"""The files with which data enters and leaves a ledger. Nothing here talks to a node.
+
+A reader turns a file into the records of ``records``, and ``client/importing`` compares those with
+the ledger. No reader guesses: where a file has two meanings, it raises FILE_AMBIGUOUS and names the
+option that decides. Libraries beyond Python's own are imported only for the files that need them.
+
+Read in this order: ``records``, ``sources`` (recognizes a file and picks its reader), ``packages``
+(opens zip and tar files within limits), ``tables/`` (CSV, xlsx and Parquet), ``graphs/`` (Azure
+Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own archive).
+"""

@@ -1,0 +1,129 @@
+"""Opens zip and tar files within limits. Spreadsheets and AASX files are zip files too.
+
+Nothing is unpacked to disk, so no name in a package can reach outside a folder. A package with
+such a name is refused all the same, since it was not made by an honest program.
+"""
+
+import lzma
+import tarfile
+import zipfile
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path, PureWindowsPath
+from typing import Final
+
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+
+MEMBERS_MAX: Final = 100_000
+UNPACKED_BYTES_ALLOWED: Final = 256 * 2**20
+"""What any package may unpack to. A larger one must also keep to `RATIO_MAX`."""
+RATIO_MAX: Final = 100
+"""Tables of samples shrink to about a twentieth, and files that are made to fill memory to a
+thousandth."""
+_XML_START_BYTES: Final = 65_536
+_DAMAGE: Final = (zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError, EOFError)
+
+
+@contextmanager
+def open_zip(path: Path, name: str) -> Iterator[zipfile.ZipFile]:
+    """Opens a zip file after checking its directory. `name` is what errors call it.
+
+    Python reads no more of a member than the directory declares.
+
+    Raises:
+        LedgerError: FILE_TOO_LARGE; FILE_UNREADABLE, also for damage that shows inside the `with`.
+    """
+    with _damage_reported(name), _opened_zip(path, name) as package:
+        members = package.infolist()
+        _check_size(path, name, len(members), sum(each.file_size for each in members))
+        for member in members:
+            _check_name(name, member.filename)
+            if member.flag_bits & 1:
+                raise LedgerError(Code.FILE_UNREADABLE, f"{name} is protected by a password")
+            if member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+                detail = f"{name} is not compressed with Deflate, the usual method of zip files"
+                raise LedgerError(Code.FILE_UNREADABLE, detail)
+        yield package
+
+
+def _opened_zip(path: Path, name: str) -> zipfile.ZipFile:
+    with errors_naming(Path(name), Code.FILE_UNREADABLE):
+        return zipfile.ZipFile(path)
+
+
+def refuse_xml_entities(package: zipfile.ZipFile, name: str) -> None:
+    """Raises FILE_UNREADABLE if an XML member has a document type, which may define entities."""
+    for member in package.infolist():
+        with package.open(member) as stream:
+            start = stream.read(_XML_START_BYTES).replace(b"\0", b"")  # also in UTF-16
+        is_xml = member.filename.lower().endswith((".xml", ".rels"))
+        if is_xml and (b"<!DOCTYPE" in start or b"<!ENTITY" in start):
+            detail = f"{name} defines XML entities in {excerpt(member.filename)}; none are allowed"
+            raise LedgerError(Code.FILE_UNREADABLE, detail)
+
+
+def files_in(path: Path, name: str, is_wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
+    """Yields the name and content of each wanted file in a zip or tar file.
+
+    Together they may have `UNPACKED_BYTES_ALLOWED`, because callers keep them in memory.
+
+    Raises:
+        LedgerError: FILE_TOO_LARGE or FILE_UNREADABLE.
+    """
+    total = 0
+    members = _zip_members if zipfile.is_zipfile(path) else _tar_members
+    with _damage_reported(name):
+        for member, size, read in members(path, name):
+            if is_wanted(member):
+                if (total := total + size) > UNPACKED_BYTES_ALLOWED:
+                    detail = f"{name} unpacks to more than {UNPACKED_BYTES_ALLOWED >> 20} MiB"
+                    raise LedgerError(Code.FILE_TOO_LARGE, detail)
+                yield member, read()
+
+
+def _zip_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[], bytes]]]:
+    with open_zip(path, name) as package:
+        for member in package.infolist():
+            if not member.is_dir():
+                yield member.filename, member.file_size, lambda it=member: package.read(it)  # type: ignore[misc]
+
+
+def _tar_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[], bytes]]]:
+    total = 0
+    with errors_naming(Path(name), Code.FILE_UNREADABLE), tarfile.open(path) as package:
+        for count, member in enumerate(package, start=1):
+            total += member.size
+            _check_size(path, name, count, total)
+            _check_name(name, member.name)
+            if member.isfile() and (stream := package.extractfile(member)):
+                yield member.name, member.size, stream.read
+
+
+def _check_size(path: Path, name: str, members: int, unpacked_bytes: int) -> None:
+    if members > MEMBERS_MAX:
+        raise LedgerError(Code.FILE_TOO_LARGE, f"{name} holds more than {MEMBERS_MAX:,} files")
+    if unpacked_bytes > UNPACKED_BYTES_ALLOWED and unpacked_bytes > RATIO_MAX * path.stat().st_size:
+        detail = (
+            f"{name} unpacks to {unpacked_bytes >> 20:,} MiB; the limit is"
+            f" {UNPACKED_BYTES_ALLOWED >> 20} MiB or {RATIO_MAX} times its own size"
+        )
+        raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+
+def _check_name(name: str, member: str) -> None:
+    path = PureWindowsPath(member)  # it knows both kinds of slash
+    if path.anchor or ".." in path.parts:
+        detail = f"{name} holds {excerpt(member)}, which would unpack outside its folder"
+        raise LedgerError(Code.FILE_UNREADABLE, detail)
+
+
+@contextmanager
+def _damage_reported(name: str) -> Iterator[None]:
+    try:
+        yield
+    except _DAMAGE as error:
+        detail = f"{name} is truncated or damaged ({str(error).splitlines()[0] if str(error) else 'it ends early'})"
+        raise LedgerError(Code.FILE_UNREADABLE, detail) from None

@@ -1,0 +1,139 @@
+"""What every reader yields, whatever the format of its file.
+
+Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, TypeAlias
+
+
+class Position(NamedTuple):
+    """Where a record stands in its file.
+
+    Attributes:
+        file: What messages call the file.
+        line: Its line or row, from 1; 0 if the format has none.
+    """
+
+    file: str
+    line: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.file}, line {self.line}" if self.line else self.file
+
+
+class ModelDocument(NamedTuple):
+    """A DTDL document with one interface or a list of them."""
+
+    name: str
+    content: bytes
+
+
+@dataclass(slots=True)
+class TwinEntry:
+    """A twin with its properties.
+
+    Attributes:
+        position: Where it stands.
+        id: Its name.
+        model: A model's id or a free label; empty if the file names none.
+        reported: Values by path. Each is of a type that the ledger stores.
+        desired: Likewise.
+        retired: Whether it is retired.
+        successor: The twin that replaced a retired one, if any.
+        is_from_table: Whether the types were read off text cells. The twin's model then decides
+            whether ``71`` is a number or a text.
+    """
+
+    position: Position
+    id: str
+    model: str = ""
+    reported: Mapping[str, Any] = field(default_factory=dict)
+    desired: Mapping[str, Any] = field(default_factory=dict)
+    retired: bool = False
+    successor: str = ""
+    is_from_table: bool = False
+
+
+class RelationshipEntry(NamedTuple):
+    """A relationship from one twin to another."""
+
+    position: Position
+    source: str
+    name: str
+    target: str
+
+
+@dataclass(slots=True)
+class SampleRun:
+    """Samples of one series, in the file's order. A series may have any number of runs.
+
+    A reader holds back at most `RUN_SAMPLES_MAX` samples of all series together.
+
+    Attributes:
+        file: What messages call the file.
+        twin: The twin's name.
+        series: The series' name.
+        times_us: The times, in microseconds since 1970. The import checks their range.
+        values: The values, without gaps.
+        lines: The line or row of each sample.
+        is_from_ledger: Whether a ledger held exactly these samples. Several for one time are then
+            neither repeats nor conflicts.
+    """
+
+    file: str
+    twin: str
+    series: str
+    times_us: list[int]
+    values: list[Any]
+    lines: list[int]
+    is_from_ledger: bool = False
+
+
+RUN_SAMPLES_MAX = 100_000
+
+
+class Refusal(NamedTuple):
+    """A part of a file that cannot be imported. The rest of the file can.
+
+    Attributes:
+        position: Where it stands.
+        cause: The same words for all refusals of one kind, with the option that helps, if any.
+        detail: What is particular to this one, such as the value.
+        cells: Its row, if it is in a table.
+    """
+
+    position: Position
+    cause: str
+    detail: str = ""
+    cells: Sequence[str] = ()
+
+
+class Loss(NamedTuple):
+    """Something in a file that the ledger will not hold. Counts of equal texts are added up.
+
+    Attributes:
+        what: A plural noun phrase, such as "properties of relationships".
+        number: How many there are.
+    """
+
+    what: str
+    number: int = 1
+
+
+class Gaps(NamedTuple):
+    """A number of empty or bad-quality readings that are left out."""
+
+    number: int
+
+
+class Note(NamedTuple):
+    """A line for the plan about how a file is read, such as its separator or a sample row."""
+
+    text: str
+
+
+Record: TypeAlias = (
+    ModelDocument | TwinEntry | RelationshipEntry | SampleRun | Refusal | Loss | Gaps | Note
+)
