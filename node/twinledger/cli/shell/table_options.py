@@ -1,0 +1,87 @@
+"""The options that say how a table is read. They need no extra, because `verify` has some."""
+
+import functools
+from collections.abc import Callable, Sequence
+from dataclasses import fields
+from pathlib import Path
+from typing import Any, Final, cast
+
+import click
+
+from twinledger.cli.shell.options import FILE, Command
+from twinledger.exchange.tables.mapping import TableMapping
+
+_HELP: Final = {
+    "sheet": ("NAME", "The sheet of a spreadsheet."),
+    "encoding": ("NAME", "The encoding of a CSV file, such as cp1250."),
+    "separator": ("CHAR", "What separates the cells, such as ';' or tab."),
+    "decimal": ("CHAR", "The decimal mark: point or comma."),
+    "header_row": ("N", "The line of the header, or 0 if there is none."),
+    "time": ("COL", "The column of times. Give it twice for a date and a time of day."),
+    "time_format": ("FORMAT", "s, ms, us, ns, excel, dmy, mdy, or a pattern like %Y%m%d."),
+    "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin, UTC or +01:00."),
+    "twin": ("NAME", "The twin of all samples."),
+    "twin_column": ("COL", "The column that names each row's twin."),
+    "series": ("NAME", "The series of a table with one column of values."),
+    "series_column": ("COL", "The column that names each row's series or tag."),
+    "value_column": ("COL", "The column of values."),
+    "column": ("COL[=NAME]", "Import only this column, and perhaps rename it. Repeatable."),
+    "ignore": ("COL", "Leave this column out. Repeatable."),
+    "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
+    "number": ("COL", "Read this column or series as numbers. Repeatable."),
+    "strip_units": ("", "Read 12 bar as 12."),
+    "gap": ("TEXT", "A value that marks a missing reading, such as -9999. Repeatable."),
+    "tags": ("FILE", "A table with the columns tag, twin and series."),
+    "quality": ("COL", "The column with each reading's quality."),
+    "good": ("VALUE", "A quality to import; others are left out. Repeatable."),
+    "id": ("COL", "Read a register of twins, whose names are in this column."),
+    "model": ("MODEL", "The model of all twins in a register."),
+    "model_column": ("COL", "The column with each twin's model."),
+    "relate": ("NAME=COL", "Relate each twin to the one in this column. Repeatable."),
+    "split": ("CHAR", "What separates several targets in a cell, or none."),
+    "source_column": ("COL", "In a table of relationships, the column of sources."),
+    "name_column": ("COL", "In a table of relationships, the column of their names."),
+    "target_column": ("COL", "In a table of relationships, the column of targets."),
+    "relationship": ("NAME", "The name of all relationships in a table."),
+}
+_TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
+_OF_ONE_SERIES: Final = (
+    *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
+    *("header_row", "strip_units", "gap", "quality", "good"),
+)
+
+
+def table_options(command: Command) -> Command:
+    """Adds all options for tables and `--mapping`. The command gets them as `mapping`."""
+    return _with_options(command, list(_HELP), {})
+
+
+def series_options(command: Command) -> Command:
+    """Adds the options for a table of one series, as `table_options` does."""
+    own_help = {
+        "column": ("COL", "The column of values, if there are several."),
+        "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin. Default: UTC."),
+    }
+    return _with_options(command, _OF_ONE_SERIES, own_help)
+
+
+def _with_options(
+    command: Command, keys: Sequence[str], own_help: dict[str, tuple[str, str]]
+) -> Command:
+    @functools.wraps(command)
+    def with_mapping(*arguments: Any, mapping: Path | None, **options: Any) -> Any:
+        given = TableMapping.of({key: options.pop(key) for key in keys})
+        saved = TableMapping() if mapping is None else TableMapping.load(mapping)
+        return command(*arguments, mapping=saved.merged(given), **options)
+
+    defaults = {each.name: each.default for each in fields(TableMapping)}
+    text = "Read the options for tables from this file. Those given here win."
+    result: Callable[..., Any] = click.option("--mapping", type=FILE, help=text)(with_mapping)
+    for key in reversed(keys):
+        metavar, text = own_help.get(key, _HELP[key])
+        settings: dict[str, Any] = {"is_flag": True}
+        if metavar:
+            is_repeated = defaults[key] == ()
+            settings = {"metavar": metavar, "multiple": is_repeated, "type": _TYPES.get(key)}
+        result = click.option(f"--{key.replace('_', '-')}", help=text, **settings)(result)
+    return cast("Command", result)

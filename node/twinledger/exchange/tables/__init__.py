@@ -1,0 +1,1 @@
+"""Reads tables: CSV, spreadsheets and Parquet, as people and programs save them."""

@@ -1,0 +1,149 @@
+"""The options that say how a table is read. They can be saved in a TOML file and used again."""
+
+import difflib
+import json
+import os
+import tomllib
+from collections.abc import Mapping
+from dataclasses import dataclass, fields, replace
+from datetime import tzinfo
+from pathlib import Path
+from typing import Any, Final
+
+from twinledger.files.text import plain_text
+from twinledger.files.user_files import errors_naming, replace_file
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+
+_FILE_BYTES_MAX: Final = 2**20
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TableMapping:
+    """How a table is read. Each field is named like its option; ``docs/tables.md`` explains them.
+
+    A column is given by its header, or by its number from 1.
+    """
+
+    sheet: str | None = None
+    encoding: str | None = None
+    separator: str | None = None
+    decimal: str | None = None
+    header_row: int | None = None
+    time: tuple[str, ...] = ()
+    time_format: str | None = None
+    zone: str | None = None
+    twin: str | None = None
+    twin_column: str | None = None
+    series: str | None = None
+    series_column: str | None = None
+    value_column: str | None = None
+    column: tuple[str, ...] = ()
+    ignore: tuple[str, ...] = ()
+    text: tuple[str, ...] = ()
+    number: tuple[str, ...] = ()
+    strip_units: bool = False
+    gap: tuple[str, ...] = ()
+    tags: Path | None = None
+    quality: str | None = None
+    good: tuple[str, ...] = ()
+    id: str | None = None
+    model: str | None = None
+    model_column: str | None = None
+    relate: tuple[str, ...] = ()
+    split: str | None = None
+    source_column: str | None = None
+    name_column: str | None = None
+    target_column: str | None = None
+    relationship: str | None = None
+
+    @classmethod
+    def of(cls, options: Mapping[str, object]) -> "TableMapping":
+        """Returns the mapping of loosely typed options. None stands for one that is not given.
+
+        Raises:
+            LedgerError: BAD_REQUEST for an unknown option or a wrong type.
+        """
+        given = {}
+        for written, value in options.items():
+            key = written.replace("-", "_")
+            if key not in _DEFAULTS:
+                nearest = difflib.get_close_matches(key, _DEFAULTS, n=1)
+                hint = f"; did you mean {nearest[0]}?" if nearest else ""
+                raise LedgerError(Code.BAD_REQUEST, f"there is no option {excerpt(written)}{hint}")
+            if value is not None:
+                given[key] = _converted(key, value)
+        return cls(**given)
+
+    @classmethod
+    def load(cls, path: Path) -> "TableMapping":
+        """Reads a saved mapping. A relative path of `tags` starts at the file's folder.
+
+        Raises:
+            LedgerError: BAD_REQUEST, naming the file.
+        """
+        with errors_naming(path, Code.BAD_REQUEST), path.open("rb") as file:
+            raw = file.read(_FILE_BYTES_MAX + 1)
+        if len(raw) > _FILE_BYTES_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"{path} is too large to be a mapping")
+        try:
+            mapping = cls.of(tomllib.loads(plain_text(raw).decode()))
+        except (ValueError, RecursionError) as error:
+            detail = f"{path} is not a mapping in TOML: {error}"
+            raise LedgerError(Code.BAD_REQUEST, detail) from None
+        except LedgerError as error:
+            raise LedgerError(error.code, f"{path}: {error.detail}") from None
+        return replace(mapping, tags=mapping.tags and path.resolve().parent / mapping.tags)
+
+    def save(self, path: Path) -> None:
+        """Writes the given options. A file of tags in or below its folder can move with it.
+
+        Raises:
+            LedgerError: CONFIG_INVALID if the file cannot be written.
+        """
+        given = self.given()
+        if self.tags is not None:
+            tags, folder = self.tags.resolve(), path.resolve().parent
+            given["tags"] = str(tags.relative_to(folder) if tags.is_relative_to(folder) else tags)
+        # TOML reads these values as JSON writes them, except that it forbids a bare U+007F.
+        lines = [f"{key} = {json.dumps(it, ensure_ascii=False)}\n" for key, it in given.items()]
+        replace_file(path, "".join(lines).replace("\x7f", "\\u007f").encode(errors="replace"))
+
+    def merged(self, other: "TableMapping") -> "TableMapping":
+        """Returns this mapping with the options that `other` gives in place of its own."""
+        return replace(self, **other.given())
+
+    def given(self) -> dict[str, Any]:
+        """Returns the options that are given, by name."""
+        values = {key: getattr(self, key) for key in _DEFAULTS}
+        return {key: value for key, value in values.items() if value != _DEFAULTS[key]}
+
+
+_DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
+
+
+def _converted(key: str, value: object) -> Any:
+    if isinstance(_DEFAULTS[key], tuple):
+        if isinstance(value, Mapping) and key in ("column", "relate"):
+            return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
+        items = value if isinstance(value, list | tuple | set | frozenset) else [value]
+        return tuple(_text(key, each) for each in items)
+    if key == "strip_units":
+        is_valid, expected = isinstance(value, bool), "true or false"
+    elif key == "header_row":
+        is_valid, expected = type(value) is int and value >= 0, "a row's number, or 0 for none"
+    elif key == "tags":
+        if isinstance(value, str | os.PathLike):
+            return Path(value)
+        is_valid, expected = False, "the path of a file"
+    else:
+        return str(value) if key == "zone" and isinstance(value, tzinfo) else _text(key, value)
+    if not is_valid:
+        raise LedgerError(Code.BAD_REQUEST, f"{key} must be {expected}")
+    return value
+
+
+def _text(key: str, value: object) -> str:
+    if not isinstance(value, str | int | float):
+        raise LedgerError(Code.BAD_REQUEST, f"{key} must be a text, not {type(value).__name__}")
+    return str(value)
