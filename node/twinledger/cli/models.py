@@ -21,9 +21,9 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import InvalidDocuments, proofs
 from twinledger.client.connection.warning import warn
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.client.models import read_documents
+from twinledger.dtdl.parser import parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
-from twinledger.files.user_files import read_json_files
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.describing import Part, label, parts_by_path, unstored_parts
@@ -59,7 +59,9 @@ def check(paths: tuple[Path, ...]) -> None:
     A folder stands for all .json files below it. Needs no network, so give the files of the
     models that yours extend or have as components too. Exits 1 if there are problems.
     """
-    parsed = parse(read_json_files(paths, DOCUMENT_BYTES_MAX))
+    texts, skipped = read_documents(paths)
+    warn(skipped)
+    parsed = parse(texts)
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         _exit_with_problems(parsed.problems)

@@ -20,13 +20,14 @@ from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl, parse
 from twinledger.dtdl.problems import Problem
-from twinledger.files.user_files import read_json_files
+from twinledger.files.user_files import read_model_files
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import difference, unstored_parts
 from twinledger.v1 import consortium_service_pb2
@@ -88,8 +89,9 @@ class Models:
             LedgerError: MODEL_EXISTS if an id is registered with other content; NAMESPACE_DENIED,
                 naming every missing namespace; the errors of `Ledger.submit`.
         """
-        models = await self._parse(documents, timeout_seconds)
-        warn(unstored_parts(models))
+        texts, skipped = await asyncio.to_thread(_texts, documents)
+        warn(skipped)
+        models = await parse_documents(self._reads, texts, timeout_seconds)
         if dry_run:
             plan = await self._plan(models, timeout_seconds)
             await self._sender.warn_before(
@@ -131,7 +133,7 @@ class Models:
         Raises:
             LedgerError: as `get` does.
         """
-        records = await self._with_needed([names.model(model_id)], timeout_seconds)
+        records = await with_needed(self._reads, [names.model(model_id)], timeout_seconds)
         if model_id not in records:
             raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
         return records
@@ -146,45 +148,65 @@ class Models:
         )
         return self._reads.model_list(request)
 
-    async def _with_needed(
-        self, model_ids: Sequence[str], timeout_seconds: float | None
-    ) -> dict[str, ModelRecord]:
-        """Returns the registered ones of some models with all that they need, the needed first."""
-        records = await self._reads.models(model_ids, timeout_seconds)
-        needs: dict[str, tuple[str, ...]] = {}
-        while unread := [each for each in records if each not in needs]:
-            needs |= {each: read_model(records[each].model).needs for each in unread}
-            wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
-            records |= await self._reads.models(wanted, timeout_seconds)
-            if absent := [each for each in wanted if each not in records]:
-                raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
-        return {each: records[each] for each in TopologicalSorter(needs).static_order()}
-
-    async def _parse(
-        self, documents: Sequence[Document], timeout_seconds: float | None
-    ) -> tuple[Model, ...]:
-        texts = await asyncio.to_thread(_texts, documents)
-        parsed = await asyncio.to_thread(parse, texts)
-        if parsed.missing:
-            known = await self._with_needed(parsed.missing, timeout_seconds)
-            parsed = await asyncio.to_thread(parse, texts, [each.model for each in known.values()])
-        if parsed.problems:
-            raise InvalidDocuments(parsed.problems)
-        return parsed.models
-
     async def _plan(
         self, models: Sequence[Model], timeout_seconds: float | None
     ) -> Sequence[Sequence[Operation]]:
         """Checks the models against the ledger; returns the transactions for those it lacks."""
-        registered = await self._reads.models([each.id for each in models], timeout_seconds)
-        _require_same(models, registered)
-        new = [each for each in models if each.id not in registered]
+        new = await new_models(self._reads, models, timeout_seconds)
         if not new:
             return []
         member = names.member_of(self._sender.signer().identity)
         agreed = (await self._reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
         require_namespaces(agreed, member, [each.id for each in new])
         return packed(new, agreed.limits)
+
+
+async def parse_documents(
+    reads: Reads, texts: Mapping[str, bytes], timeout_seconds: float | None
+) -> tuple[Model, ...]:
+    """Returns the models of DTDL documents, which may build on registered ones, the needed first.
+
+    It warns of what they declare without effect.
+
+    Raises:
+        InvalidDocuments: the documents have problems.
+    """
+    parsed = await asyncio.to_thread(parse, texts)
+    if parsed.missing:
+        known = await with_needed(reads, parsed.missing, timeout_seconds)
+        parsed = await asyncio.to_thread(parse, texts, [each.model for each in known.values()])
+    if parsed.problems:
+        raise InvalidDocuments(parsed.problems)
+    warn(unstored_parts(parsed.models))
+    return parsed.models
+
+
+async def with_needed(
+    reads: Reads, model_ids: Sequence[str], timeout_seconds: float | None
+) -> dict[str, ModelRecord]:
+    """Returns the registered ones of some models with all that they need, the needed first."""
+    records = await reads.models(model_ids, timeout_seconds)
+    needs: dict[str, tuple[str, ...]] = {}
+    while unread := [each for each in records if each not in needs]:
+        needs |= {each: read_model(records[each].model).needs for each in unread}
+        wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
+        records |= await reads.models(wanted, timeout_seconds)
+        if absent := [each for each in wanted if each not in records]:
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
+    return {each: records[each] for each in TopologicalSorter(needs).static_order()}
+
+
+async def new_models(
+    reads: Reads, models: Sequence[Model], timeout_seconds: float | None
+) -> list[Model]:
+    """Returns those of some models that are not registered, in their order.
+
+    Raises:
+        LedgerError: MODEL_EXISTS if an id is registered with other content.
+    """
+    registered = await reads.models([each.id for each in models], timeout_seconds)
+    _require_same(models, registered)
+    return [each for each in models if each.id not in registered]
 
 
 def _added(
@@ -215,8 +237,8 @@ def packed(models: Iterable[Model], limits: Limits) -> list[list[Operation]]:
     return [*room.pack(items)]
 
 
-def _texts(documents: Sequence[Document]) -> dict[str, bytes]:
-    """Returns the JSON of each document, under its file's name or its number."""
+def _texts(documents: Sequence[Document]) -> tuple[dict[str, bytes], list[str]]:
+    """Returns what `read_documents` does. A document that is no file is named by its number."""
     paths, texts = [], {}
     for number, document in enumerate(documents, start=1):
         if isinstance(document, str | os.PathLike):
@@ -226,7 +248,21 @@ def _texts(documents: Sequence[Document]) -> dict[str, bytes]:
             texts[f"document {number}"] = json.dumps(document).encode()
         except (TypeError, ValueError, RecursionError) as error:
             raise LedgerError(Code.BAD_REQUEST, f"document {number} is not JSON: {error}") from None
-    return read_json_files(paths, DOCUMENT_BYTES_MAX) | texts
+    files, skipped = read_documents(paths)
+    return files | texts, skipped
+
+
+def read_documents(paths: Iterable[Path]) -> tuple[dict[str, bytes], list[str]]:
+    """Returns the content of DTDL files by name, and a warning if a folder has other JSON too.
+
+    Raises:
+        LedgerError: BAD_REQUEST if a file cannot be read, or a folder has no DTDL.
+    """
+    texts, others = read_model_files(paths, DOCUMENT_BYTES_MAX, looks_like_dtdl)
+    if not others:
+        return texts, []
+    count = plural(len(others), "JSON file that is", "JSON files that are")
+    return texts, [f"Skipped {count} not DTDL: {_first_of([*map(printable, others)], '. ')}."]
 
 
 def _require_same(models: Iterable[Model], registered: Mapping[str, ModelRecord]) -> None:

@@ -4,6 +4,8 @@ It takes three steps, and each needs the one before it to be free of problems: e
 itself, the rules between elements, and the rules that the ledger applies to a model.
 """
 
+import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -11,6 +13,8 @@ from graphlib import CycleError, TopologicalSorter
 from typing import Any, Final
 
 from twinledger.dtdl.elements import Element, ElementReader, Reference
+from twinledger.dtdl.language import DTDL_3
+from twinledger.dtdl.literals import as_list
 from twinledger.dtdl.messages import to_message
 from twinledger.dtdl.problems import (
     EnoughProblemsError,
@@ -33,6 +37,9 @@ MODELS_MAX: Final = 5_000
 """Of one call. A line that only extends a large model compiles to a large model too."""
 MODELS_BYTES_MAX: Final = 16 * 2**20
 """Of one call. Labels are copied to each use of a field, so models can outgrow their documents."""
+
+_FIRST_KEY: Final = re.compile(rb'"([^"\n]{0,200})"\s{0,200}:')
+_SIGN_OF_DTDL: Final = re.compile(rb'"@(?:context|id|type)"|"dtmi:')
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +83,31 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         if not report.problems:
             return Parsed(tuple(models[model_id] for model_id in order if model_id in models))
     return Parsed(problems=tuple(report.problems), missing=missing[:MODELS_MAX])
+
+
+def looks_like_dtdl(content: bytes) -> bool:
+    """Returns whether a file is meant as DTDL, valid or not. `content` may be only its start.
+
+    Other JSON is not, even if it has models inside, as an exported graph does.
+    """
+    try:
+        return any(map(_is_meant_as_interface, as_list(json.loads(content))))
+    except (ValueError, RecursionError):
+        text = content.replace(b"\0", b"")  # also in UTF-16
+    first_key = _FIRST_KEY.search(text)
+    if first_key is None or first_key[1].startswith(b"@"):
+        return True
+    is_of_interface = first_key[1].decode(errors="replace") in DTDL_3.classes["Interface"]
+    return is_of_interface and _SIGN_OF_DTDL.search(text) is not None
+
+
+def _is_meant_as_interface(content: Any) -> bool:
+    if not isinstance(content, dict):
+        return False
+    # The keys without @ are typing errors, which must be reported and not skipped.
+    keys = ("@context", "@id", "@type", "context")
+    words = [each for key in keys for each in as_list(content.get(key)) if isinstance(each, str)]
+    return any(each == "Interface" or each.startswith("dtmi:") for each in words)
 
 
 def _read_interfaces(documents: Mapping[str, bytes | str], report: Report) -> dict[str, Element]:

@@ -1,12 +1,15 @@
 """Reads and writes files that a user names. A failure is a LedgerError that names the file."""
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
+from typing import Final
 
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
+
+_TOOL_FOLDERS: Final = frozenset({"node_modules", "site-packages", "__pycache__", "__MACOSX"})
 
 
 @contextmanager
@@ -18,28 +21,56 @@ def errors_naming(path: Path, code: Code = Code.CONFIG_INVALID) -> Iterator[None
         raise LedgerError(code, f"{path}: {error.strerror}") from error
 
 
-def read_json_files(paths: Iterable[Path], bytes_max: int) -> dict[str, bytes]:
-    """Returns the content of these files, and of the JSON files below these folders, by name.
+def is_model_file(relative_name: str) -> bool:
+    """Returns whether a file in a folder or package may hold DTDL, judged by its path there.
+
+    Hidden files and folders, such as ``.git`` and ``.vscode``, and those of tools do not.
+    """
+    *folders, name = PureWindowsPath(relative_name).parts or [""]  # it knows both kinds of slash
+    is_json = name.lower().endswith((".json", ".jsonld"))
+    return is_json and not any(map(_is_of_a_tool, [*folders, name]))
+
+
+def _is_of_a_tool(name: str) -> bool:
+    return (name.startswith(".") and name != "..") or name in _TOOL_FOLDERS
+
+
+def read_model_files(
+    paths: Iterable[Path], bytes_max: int, is_model: Callable[[bytes], bool]
+) -> tuple[dict[str, bytes], list[str]]:
+    """Reads these files, and the model files below these folders.
 
     Of a file with more than `bytes_max` it reads one byte more, so that the caller can refuse it.
 
+    Returns:
+        The contents by name, and the names of the folders' files that `is_model` rejected.
+
     Raises:
-        LedgerError: BAD_REQUEST if a file cannot be read, or a folder has none.
+        LedgerError: BAD_REQUEST if a file cannot be read, or a folder has no model.
     """
-    files = {os.path.realpath(file): file for path in paths for file in _json_files(path)}
-    contents = {}
-    for file in files.values():
-        with errors_naming(file, Code.BAD_REQUEST), file.open("rb") as stream:
-            contents[str(file)] = stream.read(bytes_max + 1)
-    return contents
+    contents: dict[str, tuple[str, bytes]] = {}
+    others: dict[str, str] = {}
+    for path in paths:
+        is_folder = os.path.isdir(path)  # noqa: PTH112 - `Path.is_dir` raises for a long name
+        has_model = False
+        for file in _model_files(path) if is_folder else [path]:
+            with errors_naming(file, Code.BAD_REQUEST), file.open("rb") as stream:
+                content = stream.read(bytes_max + 1)
+            if is_folder and not is_model(content):
+                others[os.path.realpath(file)] = str(file)
+            else:
+                contents[os.path.realpath(file)], has_model = (str(file), content), True
+        if not has_model:
+            raise LedgerError(Code.BAD_REQUEST, f"{path} has no .json files with DTDL")
+    return dict(contents.values()), [name for key, name in others.items() if key not in contents]
 
 
-def _json_files(path: Path) -> list[Path]:
-    if not os.path.isdir(path):  # noqa: PTH112 - `Path.is_dir` raises for a name that is too long
-        return [path]
-    if files := sorted(each for each in path.rglob("*.json") if each.is_file()):
-        return files
-    raise LedgerError(Code.BAD_REQUEST, f"{path} has no .json files")
+def _model_files(top: Path) -> list[Path]:
+    files = []
+    for folder, below, names in os.walk(top):
+        below[:] = [name for name in below if not _is_of_a_tool(name)]
+        files += [Path(folder, name) for name in names if is_model_file(name)]
+    return sorted(each for each in files if each.is_file())
 
 
 def read_file(path: Path, code: Code) -> bytes:

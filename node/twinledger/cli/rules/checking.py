@@ -15,8 +15,8 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.client import InvalidDocuments
 from twinledger.client.rules import read_rule_file
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
-from twinledger.files.user_files import read_json_files
+from twinledger.client.models import read_documents
+from twinledger.dtdl.parser import parse
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
@@ -71,7 +71,8 @@ def check(file: Path, connection: Connection) -> None:
 
 def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
     text = read_rule_file(file)
-    parsed = parse(read_json_files(model_files, DOCUMENT_BYTES_MAX))
+    documents, _ = read_documents(model_files)
+    parsed = parse(documents)
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
     models = {each.id: each for each in parsed.models}
