@@ -1,9 +1,10 @@
 """`twinledger model`: the types of twins."""
 
+import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import click
 
@@ -22,11 +23,13 @@ from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import InvalidDocuments, proofs
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import read_documents
-from twinledger.dtdl.parser import parse
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
+from twinledger.files.user_files import errors_naming, is_model_file, write_new_file
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.describing import Part, label, parts_by_path, unstored_parts
+from twinledger.twins.models.describing import Part, label, parts_by_path
 
 
 @click.group(cls=ExampledGroup, example="twinledger model check pump.json")
@@ -56,8 +59,9 @@ twinledger model check ontology/ --json
 def check(paths: tuple[Path, ...]) -> None:
     """Checks that files are valid DTDL and that a ledger can hold their models.
 
-    A folder stands for all .json files below it. Needs no network, so give the files of the
-    models that yours extend or have as components too. Exits 1 if there are problems.
+    A folder stands for the DTDL in all .json and .jsonld files below it, except hidden ones. Needs
+    no network, so give the files of the models that yours extend or have as components too. Exits
+    1 if there are problems.
     """
     texts, skipped = read_documents(paths)
     warn(skipped)
@@ -65,7 +69,7 @@ def check(paths: tuple[Path, ...]) -> None:
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         _exit_with_problems(parsed.problems)
-    warn(unstored_parts(parsed.models))
+    warn(parsed.omissions)
     print_answer(
         {"models": ids, "problems": [], **warnings_json([])},
         "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),
@@ -99,8 +103,9 @@ twinledger model add ontology/ --devnet D --as maker/admin
 def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     """Registers the models of DTDL files, for ever.
 
-    A folder stands for all .json files below it. They may build on registered models. Models that
-    are registered already with the same content are skipped, so you can run it again.
+    A folder stands for the DTDL in all .json and .jsonld files below it, except hidden ones. They
+    may build on registered models. Models that are registered already with the same content are
+    skipped, so you can run it again.
     """
     try:
         outcome = connection.run_up_to_date(
@@ -187,6 +192,74 @@ def _row(part: Part, model_id: str) -> tuple[str | None, ...]:
         None if part.model.id == model_id else part.model.id,
         part.type_text or None,
     )
+
+
+@model.command(
+    example="""
+twinledger model export 'dtmi:maker:Pump;1' --devnet D
+twinledger model export --prefix dtmi:maker: --out ontology --devnet D
+""",
+)
+@click.argument("model_ids", metavar="[ID]...", nargs=-1)
+@click.option("--prefix", help="Also the models whose ids have this prefix.")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path),
+    help="A new .json file, or a new or empty folder for one file per model. Default: print.",
+)
+@connection_options
+def export(
+    model_ids: tuple[str, ...], prefix: str | None, out: Path | None, connection: Connection
+) -> None:
+    """Writes models as DTDL that registers as the same models, with all that they build on.
+
+    Without ids or a prefix it writes every model. Comments and whatever else the ledger does not
+    store are not in it. It replaces no file.
+    """
+    if out is not None:
+        _require_unused(out)
+    documents = connection.run(lambda ledger: ledger.models.export(*model_ids, prefix=prefix))
+    if out is None:
+        click.echo(_one_document(documents, ensure_ascii=True), nl=False)
+        return
+    if is_model_file(out.name):
+        write_new_file(out, _one_document(documents, ensure_ascii=False).encode())
+    else:
+        _write_folder(out, documents)
+    print_answer(
+        {"models": [each["@id"] for each in documents], "out": out},
+        f"Wrote {plural(len(documents), 'model')} to {printable(str(out))}.",
+    )
+
+
+def _require_unused(out: Path) -> None:
+    with errors_naming(out):
+        if out.exists() and (is_model_file(out.name) or not out.is_dir() or any(out.iterdir())):
+            raise LedgerError(Code.BAD_REQUEST, f"{out} exists already; give --out a new name")
+
+
+def _one_document(documents: list[dict[str, Any]], *, ensure_ascii: bool) -> str:
+    """Returns a list of interfaces; on one line each if it would be too large to read again."""
+    text = json.dumps(documents, indent=2, ensure_ascii=ensure_ascii) + "\n"
+    if len(text.encode()) > DOCUMENT_BYTES_MAX:
+        lines = (
+            json.dumps(it, separators=(",", ":"), ensure_ascii=ensure_ascii) for it in documents
+        )
+        text = "[\n" + ",\n".join(lines) + "\n]\n"
+    if len(text.encode()) > DOCUMENT_BYTES_MAX:
+        limit = f"the {DOCUMENT_BYTES_MAX:,} bytes that one DTDL file may have"
+        raise LedgerError(Code.BAD_REQUEST, f"the models exceed {limit}; give --out a folder")
+    return text
+
+
+def _write_folder(folder: Path, documents: list[dict[str, Any]]) -> None:
+    with errors_naming(folder):
+        folder.mkdir(parents=True, exist_ok=True)
+    for document in documents:
+        name = document["@id"].removeprefix("dtmi:").replace(":", ".").replace(";", "-")
+        path = folder / f"{name}.json"
+        with errors_naming(path), path.open("x", encoding="utf-8") as file:
+            file.write(json.dumps(document, indent=2, ensure_ascii=False) + "\n")
 
 
 @model.command(example="twinledger model tree --devnet D")

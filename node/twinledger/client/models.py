@@ -20,8 +20,9 @@ from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl, parse
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, converts_to, looks_like_dtdl, parse
 from twinledger.dtdl.problems import Problem
+from twinledger.dtdl.writing import document_of
 from twinledger.files.user_files import read_model_files
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -29,7 +30,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import ModelRecord, read_model
-from twinledger.twins.models.describing import difference, unstored_parts
+from twinledger.twins.models.describing import difference
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 
@@ -138,6 +139,31 @@ class Models:
             raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
         return records
 
+    async def export(
+        self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
+    ) -> list[dict[str, Any]]:
+        """Returns models as DTDL interfaces that `add` registers as the same models.
+
+        These are the named models and those whose ids begin with `prefix`, or else all. Each comes
+        after the models that it extends or has as components, which are included.
+
+        Raises:
+            LedgerError: as `get` does, also if no id begins with `prefix`.
+        """
+        wanted = [names.model(each) for each in model_ids]
+        listed = {}
+        if prefix is not None or not wanted:
+            listed = {each.model.id: each async for each in self.list(prefix=prefix or "")}
+            if prefix and not listed:
+                raise LedgerError(Code.MODEL_NOT_FOUND, f"no id begins with {prefix}")
+        named = await self._reads.models(wanted, timeout_seconds)
+        if absent := [each for each in wanted if each not in named]:
+            raise LedgerError(Code.MODEL_NOT_FOUND, _first_of(absent, ". "))
+        records = await _completed(self._reads, listed | named, timeout_seconds)
+        documents, inexact = await asyncio.to_thread(_documents, records.values())
+        warn(inexact)
+        return documents
+
     def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:
         """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
 
@@ -177,7 +203,7 @@ async def parse_documents(
         parsed = await asyncio.to_thread(parse, texts, [each.model for each in known.values()])
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
-    warn(unstored_parts(parsed.models))
+    warn(parsed.omissions)
     return parsed.models
 
 
@@ -185,7 +211,12 @@ async def with_needed(
     reads: Reads, model_ids: Sequence[str], timeout_seconds: float | None
 ) -> dict[str, ModelRecord]:
     """Returns the registered ones of some models with all that they need, the needed first."""
-    records = await reads.models(model_ids, timeout_seconds)
+    return await _completed(reads, await reads.models(model_ids, timeout_seconds), timeout_seconds)
+
+
+async def _completed(
+    reads: Reads, records: dict[str, ModelRecord], timeout_seconds: float | None
+) -> dict[str, ModelRecord]:
     needs: dict[str, tuple[str, ...]] = {}
     while unread := [each for each in records if each not in needs]:
         needs |= {each: read_model(records[each].model).needs for each in unread}
@@ -207,6 +238,17 @@ async def new_models(
     registered = await reads.models([each.id for each in models], timeout_seconds)
     _require_same(models, registered)
     return [each for each in models if each.id not in registered]
+
+
+def _documents(records: Iterable[ModelRecord]) -> tuple[list[dict[str, Any]], list[str]]:
+    """Returns the DTDL of models, and a warning if some were not made from DTDL and differ."""
+    pairs = [(document_of(each.model), each.model) for each in records]
+    inexact = [model.id for document, model in pairs if not converts_to(document, model)]
+    warning = (
+        "These models were not registered from DTDL, and their DTDL is invalid or gives a"
+        f" different model: {_first_of(inexact, '. ')}."
+    )
+    return [document for document, _ in pairs], [warning] if inexact else []
 
 
 def _added(

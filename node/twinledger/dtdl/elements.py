@@ -8,6 +8,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from twinledger.dtdl import language
+from twinledger.dtdl.extensions import EXTENSIONS, IOT_CENTRAL, dialect_of
 from twinledger.dtdl.language import Dialect, Form, Key
 from twinledger.dtdl.literals import as_list, read_id, read_label, read_literal
 from twinledger.dtdl.problems import Position, Report, Rule, RuleError, cite
@@ -35,6 +36,9 @@ class Element:
         position: Where it stands. An interface has its own id there.
         id: Its DTMI; may be empty.
         semantic_type: Such as ``Temperature``; may be empty.
+        cotypes: Its other types: those of extensions, and those that nobody defined.
+        term: The name of a schema that an extension defines; otherwise empty.
+        has_unused_unit: Whether it states a unit that no semantic type carries.
         literals: The value of each key that holds no elements.
         links: The values of each other key: elements, references and terms.
     """
@@ -44,6 +48,9 @@ class Element:
     position: Position
     id: str
     semantic_type: str
+    cotypes: tuple[str, ...]
+    term: str = ""
+    has_unused_unit: bool = False
     literals: dict[str, Any] = field(default_factory=dict)
     links: dict[str, list[Element | Reference | str]] = field(default_factory=dict)
 
@@ -58,6 +65,7 @@ class ElementReader:
     def __init__(self, report: Report) -> None:
         self.elements: list[Element] = []
         self._report = report
+        self._predefined: dict[tuple[str, str], Element] = {}
 
     def read_document(self, content: Any, position: Position) -> None:
         """Reads an interface or a list of them."""
@@ -83,23 +91,25 @@ class ElementReader:
         try:
             dialect = _read_context(content.get(keyword, []), outer)
             keyword = "@type"
-            class_name, semantic_type, informal = _read_types(content, key, dialect)
+            class_name, semantic_type, cotypes = _read_types(content, key, dialect)
         except RuleError as error:  # without these two, nothing else in it has a meaning
             self._report.add(position.key(keyword), error.rule, error.message)
             return None
-        element = Element(class_name, dialect, position, "", semantic_type)
+        element = Element(class_name, dialect, position, "", semantic_type, cotypes)
+        element.has_unused_unit = "unit" in content and not semantic_type
         self.elements.append(element)
         if "@id" in content or key.needs_id:
             with self._report.at(position.key("@id")):
                 element.id = _read_own_id(content, class_name, dialect)
-        self._read_keys(element, content, informal, depth_left)
+        self._read_keys(element, content, depth_left)
         return element
 
-    def _read_keys(
-        self, element: Element, content: dict[str, Any], informal: bool, depth_left: int
-    ) -> None:
+    def _read_keys(self, element: Element, content: dict[str, Any], depth_left: int) -> None:
         dialect = element.dialect
         keys = dialect.classes[element.class_name]
+        informal = any(each not in dialect.cotypes for each in element.cotypes)
+        for cotype in filter(None, map(dialect.cotypes.get, element.cotypes)):
+            keys = {**keys, **cotype.keys}
         if element.semantic_type:
             keys = {**keys, "unit": Key(count_min=1, terms=dialect.units[element.semantic_type])}
         present: set[str] = set()
@@ -142,10 +152,24 @@ class ElementReader:
         links = element.links[name] = []
         for value, start in _positioned(values, position):
             with self._report.at(start):
-                if not (isinstance(value, dict) and key.classes):
+                term = dialect.terms.get(value) if isinstance(value, str) else None
+                if term in dialect.schemas and key.classes == language.COMPLEX and key.terms:
+                    links.append(self._predefined_schema(term, key, start, dialect))
+                elif not (isinstance(value, dict) and key.classes):
                     links.append(_read_term_or_reference(value, name, key, start, dialect))
                 elif child := self._read_element(value, key, start, dialect, depth_left - 1):
                     links.append(child)
+
+    def _predefined_schema(
+        self, term: str, key: Key, position: Position, dialect: Dialect
+    ) -> Element:
+        """Returns a schema of an extension, as if the interface had defined it once."""
+        if (position.model, term) not in self._predefined:
+            schema = self._read_element(dialect.schemas[term], key, position, dialect, _NESTING_MAX)
+            assert schema is not None  # noqa: S101 - the tables are valid DTDL
+            schema.term = term
+            self._predefined[position.model, term] = schema
+        return self._predefined[position.model, term]
 
 
 def _positioned(content: Any, position: Position) -> Iterator[tuple[Any, Position]]:
@@ -162,26 +186,25 @@ def _read_context(content: Any, outer: Dialect | None) -> Dialect:
     contexts = as_list(content)
     _check_contexts(contexts)
     versions = [language.CONTEXTS[each] for each in contexts if each in language.CONTEXTS]
-    if language.QUANTITATIVE_TYPES in contexts[: len(versions)]:
+    extensions = [each for each in contexts if each in EXTENSIONS]
+    # IoT Central writes its own context first.
+    ordered = [each for each in contexts if each != IOT_CENTRAL]
+    if any(each in EXTENSIONS for each in ordered[: len(versions)]):
         raise RuleError(Rule.CONTEXT, "the context of DTDL must stand before that of an extension")
     if outer is not None:
         versions.insert(0, outer.version)
     if not versions:
         raise RuleError(Rule.CONTEXT, "the interface does not say which version of DTDL it is in")
-    with_units = language.QUANTITATIVE_TYPES in contexts
-    if versions[-1] == language.V2:
-        if with_units:
-            raise RuleError(
-                Rule.CONTEXT, "quantitativeTypes is for DTDL 3; DTDL 2 has its own units"
-            )
-        return language.DTDL_2
-    with_units |= outer is language.DTDL_3_WITH_UNITS
-    return language.DTDL_3_WITH_UNITS if with_units else language.DTDL_3
+    for extension in map(EXTENSIONS.__getitem__, extensions):
+        if extension.version != versions[-1]:
+            message = f"{extension.name} is for DTDL {extension.version}, not {versions[-1]}"
+            raise RuleError(Rule.CONTEXT, message)
+    return dialect_of(versions[-1], frozenset(extensions).union(outer.extensions if outer else ()))
 
 
 def _check_contexts(contexts: list[Any]) -> None:
-    """Refuses every context but those of DTDL 2, DTDL 3 and quantitativeTypes."""
-    known = (*language.CONTEXTS, language.QUANTITATIVE_TYPES)
+    """Refuses every context but those of DTDL 2, DTDL 3 and the known extensions."""
+    known = (*language.CONTEXTS, *EXTENSIONS)
     others = [each for each in contexts if each not in known]
     extensions = [
         each
@@ -191,7 +214,8 @@ def _check_contexts(contexts: list[Any]) -> None:
     ]
     if extensions:
         names = " and ".join(map(cite, extensions[:5]))
-        raise RuleError(Rule.EXTENSION, f"the only extension is quantitativeTypes;1, not {names}")
+        supported = "quantitativeTypes;1, annotation, overriding and IoT Central"
+        raise RuleError(Rule.EXTENSION, f"the only extensions are {supported}, not {names}")
     if language.NEWER_CONTEXT in others:
         raise RuleError(Rule.NEWER, "it is written in DTDL 4")
     if others and not isinstance(others[0], str):
@@ -200,10 +224,12 @@ def _check_contexts(contexts: list[Any]) -> None:
         raise RuleError(Rule.CONTEXT, f"{cite(others[0])} is not the context of DTDL 2 or 3")
 
 
-def _read_types(content: dict[str, Any], key: Key, dialect: Dialect) -> tuple[str, str, bool]:
-    """Returns the class, the semantic type, and whether there is a type that nobody defined."""
+def _read_types(
+    content: dict[str, Any], key: Key, dialect: Dialect
+) -> tuple[str, str, tuple[str, ...]]:
+    """Returns the class, the semantic type, and the other types."""
     if "@type" not in content and key.inferred:
-        return next(each for each in dialect.classes if each in key.classes), "", False
+        return next(each for each in dialect.classes if each in key.classes), "", ()
     spellings = as_list(content.get("@type", []))
     if not all(isinstance(each, str) for each in spellings):
         raise RuleError(Rule.TYPE, "each type must be text")
@@ -220,10 +246,14 @@ def _read_types(content: dict[str, Any], key: Key, dialect: Dialect) -> tuple[st
         raise RuleError(Rule.TYPE, f"{subject} cannot have the semantic type {semantic_types[0]}")
     others = [each for each in types if each != class_name and each not in dialect.units]
     for each in others:
-        if not dialect.lenient or each in dialect.terms or each.startswith("dtmi:"):
+        cotype = dialect.cotypes.get(each)
+        if cotype and class_name in cotype.classes:
+            if cotype.needs and cotype.needs not in others:
+                raise RuleError(Rule.TYPE, f"{_a(each)} must also be {_a(cotype.needs)}")
+        elif not dialect.lenient or each in dialect.terms or each.startswith("dtmi:"):
             hint = _hint(each, dialect.units, dialect)
             raise RuleError(Rule.TYPE, f"{_a(class_name)} cannot also be {cite(each)}{hint}")
-    return class_name, "".join(semantic_types), bool(others)
+    return class_name, "".join(semantic_types), tuple(others)
 
 
 def _is_interface_id(content: Any) -> bool:
@@ -238,7 +268,8 @@ def _read_own_id(content: Mapping[str, Any], class_name: str, dialect: Dialect) 
     if "@id" not in content:
         raise RuleError(Rule.ID, f"{_a(class_name)} needs an id here")
     own_id = read_id(content["@id"], dialect)
-    if own_id.startswith(language.RESERVED_PREFIXES):
+    is_of_central = IOT_CENTRAL in dialect.extensions and own_id.startswith("dtmi:iotcentral:")
+    if own_id.startswith(language.RESERVED_PREFIXES) or is_of_central:
         raise RuleError(Rule.ID, f"{cite(own_id)} begins like the ids that DTDL keeps for itself")
     if class_name == "Interface" and not _is_interface_id(own_id):
         limit = language.INTERFACE_ID_LENGTH_MAX
@@ -283,6 +314,10 @@ def _hint(word: str, choices: Iterable[str], dialect: Dialect) -> str:
     """Returns the end of a message about an unknown type or key."""
     if not dialect.units and (word == "unit" or word in language.DTDL_3_WITH_UNITS.units):
         return _UNIT_HINT
+    for context, extension in EXTENSIONS.items():
+        is_absent = word not in dialect.cotypes and extension.version == dialect.version
+        if word in extension.cotypes and is_absent:
+            return f'; for this type, add {context} to "@context"'
     if word == "unit":
         return '; a unit needs a semantic type, as in "@type": ["Property", "Temperature"]'
     similar = get_close_matches(word[:64], list(choices), n=1, cutoff=0.75)

@@ -6,10 +6,10 @@ project a member is a company.
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from twinledger.dtdl.units import UNIT_KINDS, units_by_type
 
@@ -188,8 +188,25 @@ def _classes(version: int) -> dict[str, dict[str, Key]]:
 
 
 @dataclass(frozen=True, slots=True)
+class Cotype:
+    """A type of an extension, which an element has beside its class.
+
+    Attributes:
+        classes: The classes that may have it.
+        keys: The keys that it adds.
+        schemas: The terms and classes that the element's schema may be; empty for any.
+        needs: Another type that the element must have too; may be empty.
+    """
+
+    classes: tuple[str, ...] = ("Property", "Telemetry")
+    keys: Mapping[str, Key] = field(default_factory=dict)
+    schemas: tuple[str, ...] = ()
+    needs: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Dialect:
-    """A version of DTDL, with or without semantic types: what a context selects.
+    """A version of DTDL with some extensions: what a context selects.
 
     Attributes:
         version: 2 or 3.
@@ -197,6 +214,9 @@ class Dialect:
         terms: Each reserved term under its two spellings, which are itself and its DTMI.
         units: The units of each semantic type.
         quantities: The classes that may have a semantic type.
+        extensions: The contexts of its extensions.
+        cotypes: Their types, other than those with units.
+        schemas: The schemas that they define, as JSON.
     """
 
     version: int
@@ -204,6 +224,9 @@ class Dialect:
     terms: Mapping[str, str]
     units: Mapping[str, tuple[str, ...]]
     quantities: tuple[str, ...]
+    extensions: frozenset[str] = frozenset()
+    cotypes: Mapping[str, Cotype] = field(default_factory=dict)
+    schemas: Mapping[str, dict[str, Any]] = field(default_factory=dict)
 
     @property
     def lenient(self) -> bool:

@@ -16,6 +16,7 @@ from twinledger.dtdl.elements import Element, ElementReader, Reference
 from twinledger.dtdl.language import DTDL_3
 from twinledger.dtdl.literals import as_list
 from twinledger.dtdl.messages import to_message
+from twinledger.dtdl.omissions import omissions
 from twinledger.dtdl.problems import (
     EnoughProblemsError,
     Position,
@@ -52,11 +53,13 @@ class Parsed:
         problems: At most ``PROBLEMS_MAX``.
         missing: The ids of the models that are needed, but neither in the documents nor known.
             A caller that can get them adds them to `known` and parses again.
+        omissions: A warning for each kind of declaration that the ledger does not apply.
     """
 
     models: tuple[Model, ...] = ()
     problems: tuple[Problem, ...] = ()
     missing: tuple[str, ...] = ()
+    omissions: tuple[str, ...] = ()
 
 
 def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> Parsed:
@@ -73,7 +76,8 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
     definitions = {each.id: read_model(each) for each in known}
     missing: tuple[str, ...] = ()
     with suppress(EnoughProblemsError):
-        interfaces = _read_interfaces(documents, report)
+        reader = ElementReader(report)
+        interfaces = _read_interfaces(documents, reader, report)
         models = {}
         for model, definition in _translate(interfaces.values(), report):
             models[model.id], definitions[model.id] = model, definition
@@ -81,8 +85,18 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         missing = tuple(each for each in needed if not (each in definitions or each in interfaces))
         order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
-            return Parsed(tuple(models[model_id] for model_id in order if model_id in models))
+            ordered = tuple(models[model_id] for model_id in order if model_id in models)
+            return Parsed(ordered, omissions=tuple(omissions(reader.elements)))
     return Parsed(problems=tuple(report.problems), missing=missing[:MODELS_MAX])
+
+
+def converts_to(document: Mapping[str, Any], model: Model) -> bool:
+    """Returns whether an interface is valid by itself and gives exactly this model."""
+    report = Report()
+    with suppress(EnoughProblemsError):
+        interfaces = _read_interfaces({"": json.dumps(document)}, ElementReader(report), report)
+        return [each for each, _ in _translate(interfaces.values(), report)] == [model]
+    return False
 
 
 def looks_like_dtdl(content: bytes) -> bool:
@@ -110,9 +124,10 @@ def _is_meant_as_interface(content: Any) -> bool:
     return any(each == "Interface" or each.startswith("dtmi:") for each in words)
 
 
-def _read_interfaces(documents: Mapping[str, bytes | str], report: Report) -> dict[str, Element]:
+def _read_interfaces(
+    documents: Mapping[str, bytes | str], reader: ElementReader, report: Report
+) -> dict[str, Element]:
     """Returns the interfaces by their ids; none if there are problems."""
-    reader = ElementReader(report)
     for name, text in documents.items():
         with report.at(Position(name)):
             first = len(reader.elements)

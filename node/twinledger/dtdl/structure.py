@@ -131,6 +131,11 @@ def _check_values(element: Element) -> None:
         raise RuleError(
             Rule.UNIT, f"the schema of {element.semantic_type} must be one of: {choices}"
         )
+    for name in element.cotypes:
+        cotype = element.dialect.cotypes.get(name)
+        if cotype and cotype.schemas and _kind_of(element.links["schema"][0]) not in cotype.schemas:
+            choices = ", ".join(cotype.schemas[:7]) + (", ..." if cotype.schemas[7:] else "")
+            raise RuleError(Rule.VALUE, f"the schema of {name} must be one of: {choices}")
     for child in element.children("enumValues"):
         (schema,) = element.links["valueSchema"]
         if isinstance(child.literals["enumValue"], str) != (schema == "string"):
@@ -138,6 +143,10 @@ def _check_values(element: Element) -> None:
             raise RuleError(
                 Rule.VALUE, f'the value of {name} does not fit "valueSchema": "{schema}"'
             )
+
+
+def _kind_of(schema: Element | Reference | str) -> str:
+    return (schema.term or schema.class_name) if isinstance(schema, Element) else str(schema)
 
 
 @dataclass(slots=True)

@@ -79,6 +79,11 @@ _ROWS: Final = [[cell.split() for cell in row.split(":")] for row in _TABLE.spli
 UNIT_KINDS: Final = tuple(kind for (kind,), _, _ in _ROWS)
 
 
+def units_by_kind() -> dict[str, tuple[str, ...]]:
+    """Returns the units of each kind in the extension. Models hold them in this order."""
+    return {kind: tuple(unit.lstrip("+") for unit in units) for (kind,), _, units in _ROWS}
+
+
 def units_by_type(*, extended: bool) -> dict[str, tuple[str, ...]]:
     """Returns the units of each semantic type: of the extension, or else of DTDL 2."""
 

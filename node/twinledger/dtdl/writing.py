@@ -60,27 +60,16 @@ class _Writer:
         context = f"dtmi:dtdl:context;{model.dtdl_version}"
         has_units = any(each.semantic_type for each in _quantities(model))
         needs_extension = has_units and model.dtdl_version == language.V3
-        return (
-            _without_empty(
-                {
-                    "@context": [context, language.QUANTITATIVE_TYPES]
-                    if needs_extension
-                    else context,
-                    "@id": model.id,
-                    "@type": "Interface",
-                }
-            )
-            | _labels(model.labels)
-            | _without_empty(
-                {
-                    "extends": list(model.extends),
-                    "contents": [self._content(each) for each in model.contents],
-                    "schemas": [
-                        {"@id": name, **self._complex(at)} for at, name in self._ids.items()
-                    ],
-                }
-            )
-        )
+        keys = {
+            "@context": [context, language.QUANTITATIVE_TYPES] if needs_extension else context,
+            "@id": model.id,
+            "@type": "Interface",
+            **_labels(model.labels),
+            "extends": list(model.extends),
+            "contents": [self._content(each) for each in model.contents],
+            "schemas": [{"@id": name, **self._complex(at)} for at, name in self._ids.items()],
+        }
+        return _without_empty(keys)
 
     def _content(self, content: pb.Content) -> dict[str, Any]:
         named = {"name": content.name, **_labels(content.labels)}

@@ -156,24 +156,6 @@ def _preferred(texts: Sequence[model_pb2.LocalText]) -> str:
     return next(english, texts[0]).text
 
 
-def unstored_parts(models: Iterable[Model]) -> list[str]:
-    """Returns a warning for each model that declares what no twin can hold."""
-    declared = {
-        model.id: [
-            f"{content.name}.{field.name}"
-            for content in model.contents
-            for field in content.relationship.properties
-        ]
-        for model in models
-    }
-    return [
-        f"{model_id} declares properties of relationships, which the ledger cannot store: "
-        f"{', '.join(names)}. Make such a connection a twin of its own, with these properties."
-        for model_id, names in declared.items()
-        if names
-    ]
-
-
 def difference(old: Model, new: Model) -> str:
     """Returns how a model differs from another, as the words that follow its name."""
     before, after = ({part.path: _meaning(part) for part in own_parts(each)} for each in (old, new))

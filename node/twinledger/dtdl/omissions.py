@@ -1,0 +1,54 @@
+"""Lists what valid documents declare and a ledger does not apply: each kind once, with a count."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from twinledger.dtdl.elements import Element
+from twinledger.dtdl.extensions import ANNOTATION, OVERRIDE
+from twinledger.dtdl.problems import cite
+
+_NAMED_MAX: Final = 3
+_TYPES_MAX: Final = 12
+
+
+def omissions(elements: Sequence[Element]) -> Iterator[str]:
+    """Yields a warning for each kind of declaration that has no effect."""
+    typed = [each for each in elements if each.cotypes]
+    if overrides := [_name(each) for each in typed if OVERRIDE in each.cotypes]:
+        yield (
+            f"A unit's override is not applied: {_some(overrides)}. Each is an ordinary property."
+            " Whatever it says, a value is shown and converted in the unit of the model."
+        )
+    annotations = (each for each in typed if ANNOTATION in each.cotypes)
+    if notes := [_name(each) for each in annotations if OVERRIDE not in each.cotypes]:
+        yield f"An annotation is stored without its link to what it annotates: {_some(notes)}."
+    types = Counter(
+        cite(cotype) + (" with its unit" if each.has_unused_unit else "")
+        for each in typed
+        for cotype in each.cotypes
+        if cotype not in (ANNOTATION, OVERRIDE)
+    )
+    if types:
+        listed = ", ".join(f"{name} ({count:,})" for name, count in types.most_common(_TYPES_MAX))
+        more = f" and {len(types) - _TYPES_MAX:,} more" if len(types) > _TYPES_MAX else ""
+        yield f"These types, and the keys that they add, are not stored: {listed}{more}."
+    properties = [
+        f"{each.literals['name']}.{_name(child)}"
+        for each in elements
+        for child in each.children("properties")
+    ]
+    if properties:
+        yield (
+            f"Relationships have properties, which the ledger cannot store: {_some(properties)}."
+            " Make such a connection a twin of its own, with these properties."
+        )
+
+
+def _name(element: Element) -> str:
+    return f"{element.literals.get('name', element.class_name)} in {element.position.model}"
+
+
+def _some(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
+    return ", ".join(names[:_NAMED_MAX]) + more
