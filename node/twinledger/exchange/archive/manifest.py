@@ -1,0 +1,134 @@
+"""The manifest: where an export comes from, what it holds, and what it leaves out."""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from enum import Enum
+from typing import Any, Final
+
+from twinledger.ledger.canonical import Timestamp
+
+FORMAT_NAME: Final = "twinledger archive"
+VERSION: Final = 1
+MANIFEST: Final = "manifest.json"
+TWINS: Final = "twins.jsonl"
+RELATIONSHIPS: Final = "relationships.jsonl"
+SAMPLES: Final = "samples.csv"
+HISTORY: Final = "history.jsonl"
+MODELS: Final = "models/{:04}.json"
+
+PROVENANCE: Final = (
+    "Authors and proofs stay with the old chain. This copy is not signed, and in another ledger"
+    " whoever imports it becomes the author of everything."
+)
+_NOT_CARRIED: Final = "an export does not carry them"
+_NO_PLACE: Final = "this format has no place for them"
+_NOT_FOR_AZURE: Final = "Azure Digital Twins would refuse them"
+_PRUNED: Final = "no node that answered has their blocks"
+_HIDDEN: Final = "export as an admin or auditor to get all"
+_OPENED: Final = (
+    "after an import, all identities of the importing member can read all of each,"
+    " until the rules are added again"
+)
+
+
+class Omission(Enum):
+    """The things that an export may leave out. Each has a plural noun phrase and a reason."""
+
+    READ_RESTRICTIONS = "twins whose access rules restrict reading", _OPENED
+    UNSEEN_POLICIES = "twins with hidden access rules, which may restrict reading", _OPENED
+    ACCESS_RULES = "access rules", _NOT_CARRIED
+    SIGN_OFFS = "sign-offs", _NOT_CARRIED
+    RULES = "rules that act by themselves", _NOT_CARRIED
+    PRIVATE_VALUES = "private values", "an import would make them public"
+    FILES = "attached files", _NOT_CARRIED
+    COMMANDS = "commands to devices", _NOT_CARRIED
+    OWNERS = "owners of twins", "an import gives every twin to the importing member"
+    PARTIAL_TWINS = "twins of which this identity may read only a part", _HIDDEN
+    OUTSIDE_RELATIONSHIPS = "relationships to twins outside the export", "they would lead nowhere"
+    OUTSIDE_SUCCESSORS = "successors outside the export", "they would lead nowhere"
+    UNASKED_SAMPLES = "samples", "add --samples to export them"
+    PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
+    UNASKED_HISTORIES = "histories of twins", "add --history to export them"
+    PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
+    PRUNED_HISTORIES = "beginnings of histories", _PRUNED
+    UNFIT_MODELS = "models", _NO_PLACE
+    UNFIT_RELATIONSHIPS = "relationships", _NO_PLACE
+    UNFIT_SAMPLES = "samples", _NO_PLACE
+    UNFIT_HISTORIES = "histories of twins", _NO_PLACE
+    DESIRED_VALUES = "desired values", _NO_PLACE
+    UNMODELLED_TWINS = "twins without a DTDL model", _NOT_FOR_AZURE
+    RETIRED_TWINS = "retired twins", "in Azure Digital Twins they would pass for active ones"
+    LARGE_TWINS = "twins of more than 32 KB", _NOT_FOR_AZURE
+    UNFIT_VALUES = "values with a text of more than 4 KB or a time beyond 9999", _NOT_FOR_AZURE
+    COMPONENT_RELATIONSHIPS = "relationships of components", _NOT_FOR_AZURE
+    LONG_CELLS = "values of more than 32,767 characters", "no cell holds them; theirs says so"
+    LONG_INTEGERS = "number formats of integers with over 15 digits", "they are exact, as text"
+
+    def __init__(self, what: str, why: str) -> None:
+        self.what = what
+        self.why = why
+
+
+@dataclass(frozen=True, slots=True)
+class LeftOut:
+    """Things of one kind that an export does not hold.
+
+    Attributes:
+        kind: A name for programs, such as `private_values`.
+        what: A plural noun phrase for people.
+        number: How many there are, as far as the exporting identity can see.
+        why: The reason, or the consequence.
+    """
+
+    kind: str
+    what: str
+    number: int
+    why: str
+
+
+def left_out_of(counts: Counter[Omission]) -> tuple[LeftOut, ...]:
+    """Returns the omissions that occurred, in the order of `Omission`."""
+    return tuple(
+        LeftOut(each.name.lower(), each.what, counts[each], each.why)
+        for each in Omission
+        if counts[each]
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The state that an export shows.
+
+    Attributes:
+        chain_id: The chain's id, 32 bytes.
+        height: The block after which everything was read.
+        block_time_us: That block's time.
+        exported_by: The identity whose rights decided what was read.
+        proven: Whether the reads were checked against a certified head.
+        prefix: What the ids of its twins begin with; empty if it was not limited.
+    """
+
+    chain_id: bytes
+    height: int
+    block_time_us: int
+    exported_by: str
+    proven: bool
+    prefix: str = ""
+
+
+def description_of(
+    source: Source, counts: Mapping[str, int], left_out: Counter[Omission]
+) -> dict[str, Any]:
+    """Returns the JSON in which every format says what it is."""
+    return {
+        "chain_id": source.chain_id.hex(),
+        "height": source.height,
+        "block_time": Timestamp(source.block_time_us).isoformat(),
+        "exported_by": source.exported_by,
+        "proven": source.proven,
+        "prefix": source.prefix,
+        "provenance": PROVENANCE,
+        "counts": dict(counts),
+        "left_out": [asdict(each) for each in left_out_of(left_out)],
+    }

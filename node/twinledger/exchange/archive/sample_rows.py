@@ -1,0 +1,123 @@
+"""The rows of an archive's samples.csv, in both directions. Both work on whole columns."""
+
+import csv
+import json
+import re
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import groupby
+from typing import Any, Final
+
+from twinledger.exchange.records import Position, SampleRun
+from twinledger.exchange.tables.cells import cell_text
+from twinledger.ledger import json_form
+from twinledger.ledger.canonical import EPOCH, INT_MAX, INT_MIN, CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.ledger.untrusted import excerpt
+
+COLUMNS: Final = ("time", "twin", "series", "value")
+_NUMBERS: Final = re.compile(r"[-+.0-9eE,]+")
+_MICROSECOND: Final = timedelta(microseconds=1)
+
+
+def time_cells(times_us: Sequence[int]) -> list[str]:
+    """Returns times as `Timestamp.isoformat` writes them, but several times as fast."""
+    cells = []
+    for minute, times in groupby(times_us, lambda each: each // MINUTE_US):
+        start = Timestamp(minute * MINUTE_US).isoformat().removesuffix("00Z")
+        for time_us in times:
+            seconds, rest = divmod(time_us % MINUTE_US, SECOND_US)
+            cells.append(f"{start}{seconds:02}.{rest:06}Z" if rest else f"{start}{seconds:02}Z")
+    return cells
+
+
+def rows_text(
+    twin_id: str, series: str, times_us: Sequence[int], values: Sequence[CanonicalValue]
+) -> str:
+    """Returns the lines of some samples. Each value is JSON, whatever its neighbours are."""
+    # Of all ids and paths, only a path that begins with a minus could pass for a formula.
+    name = _quoted(json.dumps(series)) if series.startswith("-") else series
+    cells = [_quoted(cell_text(each, among_numbers=True)) for each in values]
+    return "".join(
+        [
+            f"{time},{twin_id},{name},{cell}\n"
+            for time, cell in zip(time_cells(times_us), cells, strict=True)
+        ]
+    )
+
+
+def _quoted(cell: str) -> str:
+    return '"' + cell.replace('"', '""') + '"' if '"' in cell or "," in cell else cell
+
+
+def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
+    """Yields the samples in some lines, one run for each series.
+
+    Raises:
+        LedgerError: FILE_UNREADABLE, with the first line that is wrong.
+    """
+    try:
+        twins, series, times_us, values = _columns(lines)
+    except ValueError:
+        for number, line in enumerate(lines, first_line):
+            try:
+                _columns([line])
+            except ValueError as error:
+                detail = f"{Position(file, number)}: {error}: {excerpt(line)}"
+                raise LedgerError(Code.FILE_UNREADABLE, detail) from None
+        raise
+    runs: dict[tuple[str, str], SampleRun] = {}
+    start = 0
+    for key, rows in groupby(zip(twins, series, strict=True)):
+        stop = start + len([*rows])
+        if key not in runs:
+            runs[key] = SampleRun(file, key[0], key[1].strip('"'), [], [], [], is_from_ledger=True)
+        run = runs[key]
+        run.times_us += times_us[start:stop]
+        run.values += values[start:stop]
+        run.lines += range(first_line + start, first_line + stop)
+        start = stop
+    yield from runs.values()
+
+
+def _columns(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str], list[int], list[Any]]:
+    """Returns the twins, series, times and values. Raises ValueError if any line is wrong."""
+    try:
+        rows = [*csv.reader(lines, strict=True)]
+    except csv.Error:
+        raise ValueError("it is not a row of CSV") from None
+    if len(rows) != len(lines) or set(map(len, rows)) != {len(COLUMNS)}:
+        raise ValueError(f"a row has the cells {', '.join(COLUMNS)}")
+    times, twins, series, cells = zip(*rows, strict=True)
+    try:
+        times_us = [(each - EPOCH) // _MICROSECOND for each in map(datetime.fromisoformat, times)]
+    except (TypeError, ValueError):
+        raise ValueError("a time is written like 2026-03-01T08:00:00Z") from None
+    return twins, series, times_us, _numbers(cells) or _values(cells)
+
+
+def _numbers(cells: Sequence[str]) -> list[Any]:
+    """Returns a column of ordinary numbers with one call of the parser; nothing for any other."""
+    text = ",".join(cells)
+    try:
+        numbers: list[Any] = json.loads(f"[{text}]") if _NUMBERS.fullmatch(text) else []
+    except ValueError:
+        return []
+    is_valid = len(numbers) == len(cells) and INT_MIN <= min(numbers) <= max(numbers) <= INT_MAX
+    return numbers if is_valid else []
+
+
+def _values(cells: Sequence[str]) -> list[Any]:
+    # Each different text is read once: a series of states repeats a few words.
+    values: dict[str, Any] = {}
+    for cell in set(cells):
+        try:
+            values[cell] = (_numbers([cell]) or [_value(cell)])[0]
+        except LedgerError as error:
+            raise ValueError(f"the value is not valid ({error.detail})") from None
+    return [values[cell] for cell in cells]
+
+
+def _value(cell: str) -> CanonicalValue:
+    return json_form.value_from_json(json_form.parse(cell))
