@@ -3,6 +3,7 @@
 import gc
 import os
 import signal
+import tempfile
 from collections.abc import Generator
 from pathlib import Path
 from typing import TypeVar
@@ -57,6 +58,10 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)  # a worker holds every module, which makes collections expensive
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
+    # Imports keep a journal there.
+    state = tempfile.TemporaryDirectory(prefix="twinledger-state-")
+    config.add_cleanup(state.cleanup)
+    os.environ["XDG_STATE_HOME"] = state.name
     settings.load_profile("full" if config.getoption("--full") else "quick")
     if config.getoption("--soak"):
         config.option.full = True

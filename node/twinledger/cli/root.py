@@ -23,6 +23,13 @@ COMMANDS = {
     "twin": LazyCommand(
         f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING
     ),
+    "import": LazyCommand(
+        f"{_HERE}.exchange.importing",
+        "import_files",
+        "client",
+        "Bring samples, twins and models in from files.",
+        _USING,
+    ),
     "model": LazyCommand(
         f"{_HERE}.models", "model", "client", "Define the types of twins.", _USING
     ),

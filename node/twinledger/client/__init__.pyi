@@ -13,6 +13,10 @@ from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
+from twinledger.client.importing.plan import ImportCounts as ImportCounts
+from twinledger.client.importing.plan import ImportPlan as ImportPlan
+from twinledger.client.importing.plan import ImportProblem as ImportProblem
+from twinledger.client.importing.plan import ImportResult as ImportResult
 from twinledger.client.ledger import Ledger as Ledger
 from twinledger.client.migrating import DoesNotFit as DoesNotFit
 from twinledger.client.migrating import Misfit as Misfit
@@ -47,6 +51,7 @@ from twinledger.client.records.differences import Difference as Difference
 from twinledger.client.records.differences import DifferenceKind as DifferenceKind
 from twinledger.client.records.differences import TwinDiff as TwinDiff
 from twinledger.client.records.evidence import ListedEvidence as ListedEvidence
+from twinledger.client.records.frames import to_frame as to_frame
 from twinledger.client.records.receipts import Cursor as Cursor
 from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt

@@ -70,8 +70,7 @@ class Samples:
         if len(self.times_us) != len(self.values):
             detail = f"{len(self.times_us):,} times, but {len(self.values):,} values"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        times_are_plain, values_are_plain = _plain_times(self.times_us), _plain_values(self.values)
-        for index in range(0 if times_are_plain and values_are_plain else len(self)):
+        for index in range(0 if are_plain(self.times_us, self.values) else len(self)):
             try:
                 self.times_us[index], self.values[index] = sample_of(
                     self.times_us[index], self.values[index]
@@ -86,9 +85,7 @@ class Samples:
         return zip(self.times_us, self.values, strict=True)
 
     def __getitem__(self, part: slice) -> "Samples":
-        samples = Samples()
-        samples.times_us, samples.values = self.times_us[part], self.values[part]
-        return samples
+        return checked_samples(self.times_us[part], self.values[part])
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Samples) and [*self] == [*other]
@@ -101,6 +98,35 @@ class Samples:
     def to_json(self) -> Any:
         """Returns its JSON form, the two columns."""
         return {"times_us": self.times_us, "values": [value_to_json(each) for each in self.values]}
+
+    def to_frame(self) -> Any:
+        """Returns a pandas DataFrame with the column `value`, indexed by `time` in UTC."""
+        import pandas as pd  # noqa: PLC0415 - whoever wants a DataFrame has it
+
+        times = pd.DatetimeIndex(pd.array(self.times_us, "int64").astype("datetime64[us]"))
+        index = times.tz_localize("UTC").rename("time")
+        return pd.DataFrame({"value": frame_column(self.values, index)})
+
+
+def frame_column(values: list[Any], index: Any = None) -> Any:
+    """Returns values as a pandas Series. None is missing, and no int is rounded to a double."""
+    import pandas as pd  # noqa: PLC0415
+
+    present = [each for each in values if each is not None]
+    dtype = None
+    if present and all(type(each) is int for each in present):
+        dtype = "int64" if len(present) == len(values) else "Int64"
+    elif any(type(each) is int and abs(each) > _EXACT_AS_DOUBLE for each in present):
+        dtype = "object"
+    values = [each.to_datetime() if isinstance(each, Timestamp) else each for each in values]
+    return pd.Series(values, index=index, dtype=dtype)
+
+
+def checked_samples(times_us: list[int], values: list[PropertyValue]) -> Samples:
+    """Wraps columns that are known to be valid, without copying or checking them again."""
+    samples = Samples.__new__(Samples)
+    samples.times_us, samples.values = times_us, values
+    return samples
 
 
 def _column(items: Any) -> list[Any]:
@@ -127,9 +153,17 @@ def _plain_times(times: list[Any]) -> bool:
 def _plain_values(values: list[Any]) -> bool:
     """Returns whether a column surely holds valid numbers."""
     types = set(map(type, values))
-    if types == {int}:
-        return min(values) in _INTS and max(values) in _INTS
-    return types == {float} and sum(map(abs, values)) <= SAMPLE_MAGNITUDE_MAX  # false with a NaN
+    if not (types and types <= _NUMBERS):
+        return False
+    ints = [each for each in values if type(each) is int] if int in types else [0]
+    if min(ints) not in _INTS or max(ints) not in _INTS:
+        return False
+    return bool(sum(map(abs, values)) <= SAMPLE_MAGNITUDE_MAX)  # false with a NaN
+
+
+def are_plain(times: list[Any], values: list[Any]) -> bool:
+    """Returns whether two columns surely hold valid microseconds and numbers."""
+    return _plain_times(times) and _plain_values(values)
 
 
 def sample_of(time: Any, value: Any) -> tuple[int, PropertyValue]:

@@ -10,6 +10,7 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path, PureWindowsPath
 from typing import Final
 
@@ -65,7 +66,9 @@ def refuse_xml_entities(package: zipfile.ZipFile, name: str) -> None:
             raise LedgerError(Code.FILE_UNREADABLE, detail)
 
 
-def files_in(path: Path, name: str, is_wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
+def files_in(
+    path: Path, name: str, is_wanted: Callable[[str], bool]
+) -> Iterator[tuple[str, bytes]]:
     """Yields the name and content of each wanted file in a zip or tar file.
 
     Together they may have `UNPACKED_BYTES_ALLOWED`, because callers keep them in memory.
@@ -88,7 +91,7 @@ def _zip_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[],
     with open_zip(path, name) as package:
         for member in package.infolist():
             if not member.is_dir():
-                yield member.filename, member.file_size, lambda it=member: package.read(it)  # type: ignore[misc]
+                yield member.filename, member.file_size, partial(package.read, member)
 
 
 def _tar_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[], bytes]]]:
@@ -125,5 +128,6 @@ def _damage_reported(name: str) -> Iterator[None]:
     try:
         yield
     except _DAMAGE as error:
-        detail = f"{name} is truncated or damaged ({str(error).splitlines()[0] if str(error) else 'it ends early'})"
+        reason = str(error).partition("\n")[0].rstrip(":") or "it ends early"
+        detail = f"{name} is truncated or damaged ({reason})"
         raise LedgerError(Code.FILE_UNREADABLE, detail) from None

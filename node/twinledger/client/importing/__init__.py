@@ -1,1 +1,11 @@
-"""Imports."""
+"""Imports: reads files whole, compares them with the ledger, and sends only what it lacks.
+
+Planning writes nothing to the ledger. Running sends models, twins, relationships, samples and
+retirements, in that order. No list of what is done is kept: a second run finds that out from the
+ledger itself, so it may start from another file or after any interruption.
+
+Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``importer`` (the steps),
+``staging`` and ``spool`` (the data that was read), ``planning`` with ``lookups`` (what the ledger
+has), ``comparison`` and its three parts for twins, relationships and samples, and then ``delivery``
+with its ``journal``. ``findings`` and ``refused_file`` report what is left out.
+"""

@@ -262,7 +262,7 @@ def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[l
         for twin_id, of_twin in samples.items()
         for series, of_series in of_twin.items()
         for each in cut_into_batches(of_series)
-        for batch in _fitting_batches(twin_id, series, each, limits)
+        for batch in fitting_batches(twin_id, series, each, limits)
     )
     room = Room.of(limits, per_block=PER_BLOCK)
     return [*room.pack((each.twin_id, each.cost, each) for each in batches)]
@@ -307,7 +307,7 @@ def _parts(samples: Samples, count: int) -> list[Samples]:
     return [samples[start : start + length] for start in range(0, len(samples), length)]
 
 
-def _fitting_batches(
+def fitting_batches(
     twin_id: str, series: str, samples: Samples, limits: Limits
 ) -> Iterator[_Batch]:
     """Cuts a batch further, until each part fits a transaction."""
@@ -318,7 +318,7 @@ def _fitting_batches(
             yield batch
         else:
             for smaller in _parts(part, math.ceil(share * 1.05)):  # each repeats the fixed costs
-                yield from _fitting_batches(twin_id, series, smaller, limits)
+                yield from fitting_batches(twin_id, series, smaller, limits)
 
 
 def _unrecorded(batches: Iterable[_Batch], error: LedgerError) -> list[Unrecorded]:

@@ -383,15 +383,16 @@ class Sender:
             LedgerError: it would be refused, or this identity may not simulate it.
         """
         check_operations(operations, self._session.time.now_us)
-        attempt = partial(self._simulate, timeout_seconds=timeout_seconds, co_authors=co_authors)
+        attempt = partial(self.simulate_once, timeout_seconds=timeout_seconds, co_authors=co_authors)
         return await self.write(operations, attempt, timeout_seconds, dry_run=True)
 
-    async def _simulate(
+    async def simulate_once(
         self,
         operations: Sequence[Operation],
         timeout_seconds: float | None,
-        co_authors: Sequence[str],
+        co_authors: Sequence[str] = (),
     ) -> Simulation:
+        """Simulates operations exactly as they are, without the writer's warnings and forms."""
         request = ledger_service_pb2.SimulateRequest(
             operations=[each.SerializeToString() for each in operations],
             co_authors=[*co_authors, *(each.name for each in self.co_signers)],

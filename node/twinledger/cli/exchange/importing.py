@@ -1,0 +1,145 @@
+"""`twinledger import`: shows what files would add to the ledger, asks, and records it."""
+
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, wants_json, warnings_json
+from twinledger.cli.shell.progress import progress_bar
+from twinledger.cli.shell.table_options import table_options
+from twinledger.client import ImportPlan, ImportResult, LedgerError
+from twinledger.client.importing.plan import OnConflict
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
+
+_RESUME: Final = "The same command records what is missing."
+
+
+@exampled_command(
+    "import",
+    example="""
+twinledger import logger.csv --twin pump-7 --zone Europe/Berlin
+twinledger import historian.parquet --tags tags.csv --quality Quality --good Good
+twinledger import assets.xlsx --id Tag --model-column Type --relate locatedIn=Room
+twinledger import ontology/ graph.xlsx --dry-run
+twinledger import site.zip --yes
+""",
+)
+@click.argument("files", nargs=-1, required=True, type=click.Path(allow_dash=True))
+@click.option("--yes", "-y", is_flag=True, help="Do not ask before recording.")
+@click.option("--dry-run", is_flag=True, help="Only show the plan.")
+@click.option(
+    "--on-conflict",
+    type=click.Choice([each.value for each in OnConflict]),
+    default=OnConflict.STOP.value,
+    show_default=True,
+    help="For another value at the same time or path: stop, skip it, or write it. Writing replaces"
+    " a property, and adds a second sample.",
+)
+@click.option("--skip-refused", is_flag=True, help="Import the rest if some rows are refused.")
+@click.option("--create-missing", is_flag=True, help="Create twins that only relationships name.")
+@click.option(
+    "--refused",
+    type=FILE,
+    help="Where to list the refused rows. [default: the first file's name with .refused.csv]",
+)
+@click.option("--save-mapping", type=FILE, help="Save the options for tables, for --mapping.")
+@table_options
+@writing_options
+def import_files(
+    files: tuple[str, ...],
+    yes: bool,
+    dry_run: bool,
+    refused: Path | None,
+    save_mapping: Path | None,
+    mapping: TableMapping,
+    connection: Connection,
+    **choices: Any,
+) -> None:
+    """Brings samples, twins, relationships and models from files into the ledger.
+
+    It reads tables (CSV, xlsx, Parquet), DTDL files and folders, files of Azure Digital Twins,
+    Ditto and AAS, and the archives that an export writes. A file is recognized by its content; - is
+    standard input.
+
+    It reads everything first, shows a plan, and asks. What the ledger already has is skipped, so
+    the same command completes an import that was interrupted.
+    """
+    if not (yes or dry_run) and (wants_json() or "-" in files):
+        raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
+    sources = [sys.stdin.buffer if each == "-" else each for each in files]
+    with progress_bar() as progress:
+        options = choices | mapping.given()
+        plan = connection.run(lambda it: it.imports.plan(*sources, progress=progress, **options))
+    if save_mapping is not None:
+        mapping.save(save_mapping)
+    if refused is None and not dry_run:
+        refused = Path(
+            f"{'import' if files[0] == '-' else Path(files[0]).resolve().name}.refused.csv"
+        )
+    _show(plan, refused)
+    try:
+        plan.check()
+        result = None if dry_run or not plan.new.total else _run(plan, connection, yes=yes)
+    except LedgerError:
+        if wants_json():
+            print_json({"plan": plan, "result": None})
+        raise
+    if wants_json():
+        print_json({"plan": plan, "result": result} | warnings_json([]))
+    elif result is not None:
+        _print_result(result)
+    else:
+        click.echo("Nothing was recorded." if plan.new.total else "There is nothing to record.")
+
+
+def _show(plan: ImportPlan, refused: Path | None) -> None:
+    if not wants_json():
+        click.echo(plan)
+    if refused and (plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE)):
+        try:
+            plan.write_refused(refused)
+            text = f"The rows are listed in {refused}."
+        except LedgerError as error:  # such as in a read-only folder
+            text = f"Warning: the rows could not be listed: {error.detail}."
+        click.echo(printable(text), err=wants_json())
+
+
+def _run(plan: ImportPlan, connection: Connection, *, yes: bool) -> ImportResult:
+    if not yes:
+        _confirm()
+    try:
+        with progress_bar() as progress:
+            return connection.run(lambda ledger: ledger.imports.run(plan, progress=progress))
+    except KeyboardInterrupt:
+        click.echo(_RESUME, err=True)
+        raise
+
+
+def _confirm() -> None:
+    try:
+        is_wanted = click.confirm("This cannot be undone. Record?")
+    except click.Abort:
+        if sys.stdin.isatty():
+            raise
+        click.echo()
+        raise click.UsageError("nobody answered, so nothing was recorded; add --yes") from None
+    if not is_wanted:
+        click.echo("Nothing was recorded.")
+        click.get_current_context().exit(1)
+
+
+def _print_result(result: ImportResult) -> None:
+    if result.transactions:
+        transactions = plural(result.transactions, "transaction")
+        click.echo(f"Recorded {result.recorded}, in {transactions} up to block {result.height}.")
+    else:
+        click.echo("Nothing was recorded.")
+    if result.rejections:
+        click.echo("\n  ".join(["Rejected by the ledger:", *map(str, result.rejections)]))

@@ -1,0 +1,112 @@
+"""What the comparisons of twins, relationships and samples share, and what they produce."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from twinledger.client.importing.findings import Problems
+from twinledger.client.importing.fitting import KnownModel
+from twinledger.client.importing.lookups import ModelLibrary
+from twinledger.client.importing.plan import OnConflict
+from twinledger.client.importing.staging import Staging
+from twinledger.client.operations import Operation
+from twinledger.client.records.twins import TwinSummary
+from twinledger.client.sending.packing import Cost
+from twinledger.exchange.records import Position, Refusal
+from twinledger.ledger.limits import Limits
+
+_LISTED_CONFLICTS_MAX: Final = 100_000
+"""A wrong time zone makes every sample a conflict, and listing millions would help nobody."""
+
+
+class Write(NamedTuple):
+    """One operation of an import.
+
+    Attributes:
+        operation: Its bytes, which take a tenth of the message's memory.
+        cost: What it adds to a transaction.
+        kind: The field of `ImportCounts` that it adds to.
+        number: How much it adds.
+        twins: The twins that it needs or creates; first the one that it changes.
+        position: Where its data stands.
+    """
+
+    operation: bytes
+    cost: Cost
+    kind: str
+    number: int
+    twins: tuple[str, ...]
+    position: Position
+
+    def message(self) -> Operation:
+        """Returns its operation."""
+        return Operation.FromString(self.operation)
+
+
+class Comparison:
+    """One comparison of staged data with the ledger.
+
+    Attributes:
+        existing: The twins that the ledger has.
+        models: The model of each twin that exists or will be created.
+        refused_twins: The twins that will not be created or changed.
+        creations: The operations that create twins.
+        changes: Those that need the twins: updates and relationships.
+        retirements: Those that come last, since a retired twin takes nothing more.
+    """
+
+    def __init__(
+        self,
+        staging: Staging,
+        limits: Limits,
+        on_conflict: OnConflict,
+        existing: dict[str, TwinSummary],
+        library: ModelLibrary,
+    ) -> None:
+        self.staging = staging
+        self.limits = limits
+        self.on_conflict = on_conflict
+        self.existing = existing
+        self.library = library
+        self.models = {twin_id: each.model for twin_id, each in existing.items()}
+        self.refused_twins = set(staging.refused_twins)
+        self.creations: list[Write] = []
+        self.changes: list[Write] = []
+        self.retirements: list[Write] = []
+        self.new, self.present = Counter[str](), Counter[str]()
+        self.series_count = self.repeats = 0
+        self.notes: list[str] = []
+        self.warnings: list[str] = []
+        self.refusals, self.conflicts = Problems(staging.refusals.grouped()), Problems()
+        self._listed_conflicts = 0
+        staging.spool.forget_comparison()
+
+    def model_of(self, twin_id: str) -> KnownModel | None:
+        """Returns the registered model of a twin that exists or will be created, if it has one."""
+        return self.library.get(self.models[twin_id])
+
+    def is_retired(self, twin_id: str) -> bool:
+        """Returns whether the ledger has a twin as retired."""
+        return twin_id in self.existing and self.existing[twin_id].retired
+
+    def plan(self, writes: list[Write], write: Write) -> None:
+        """Adds an operation to one of the three lists."""
+        writes.append(write)
+        self.new[write.kind] += write.number
+
+    def refuse(
+        self, position: Position, cause: str, detail: str, cells: Sequence[str] = (), count: int = 1
+    ) -> None:
+        """Notes something that cannot be imported."""
+        self.refusals.add(position, cause, detail, count)
+        self.staging.spool.add_refusal(Refusal(position, cause, detail, cells), is_of_file=False)
+
+    def conflict(self, position: Position, cause: str, detail: str) -> bool:
+        """Notes a conflict, and returns whether the import's value is written."""
+        self.conflicts.add(position, cause, detail)
+        is_written = self.on_conflict is OnConflict.WRITE
+        if not is_written and self._listed_conflicts < _LISTED_CONFLICTS_MAX:
+            self._listed_conflicts += 1
+            refusal = Refusal(position, f"conflict: {cause}", detail)
+            self.staging.spool.add_refusal(refusal, is_of_file=False)
+        return is_written

@@ -1,0 +1,240 @@
+"""Sends an import's transactions, several at a time.
+
+The ledger may order transactions that are in flight together in any way. So a phase ends before the
+next begins, and a transaction waits for those that add to the same hour of a series, whose digest
+depends on the order.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
+from twinledger.client.connection.session import Session
+from twinledger.client.importing.comparison import Write
+from twinledger.client.importing.findings import Problems, cause_of
+from twinledger.client.importing.journal import Journal
+from twinledger.client.importing.plan import ImportCounts, ImportResult
+from twinledger.client.importing.staging import Staging
+from twinledger.client.operations import Operation
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.samples import checked_samples, cut_into_batches
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.recording import ABOUT_SAMPLES, PER_BLOCK, fitting_batches
+from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.exchange.records import Position
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US, Limits
+from twinledger.v1 import telemetry_pb2
+
+_IN_FLIGHT_MAX: Final = 6
+"""Enough to fill a block while the previous one is executed."""
+_LIFETIMES_SECONDS: Final = (20, 60, 240)
+"""A run after a crash may have to wait for an expiry, so the first attempt lives briefly."""
+_REJECTIONS_MAX: Final = 500
+"""Every rejected transaction stays in a block."""
+
+
+class SampleWrite(NamedTuple):
+    """A batch of samples, which is sent like a `Write`."""
+
+    batch: telemetry_pb2.Batch
+    cost: Cost
+    kind: str
+    number: int
+    twins: tuple[str, ...]
+    position: Position
+
+
+_Transaction = Sequence[Write | SampleWrite]
+
+
+def sample_writes(staging: Staging, limits: Limits) -> Iterator[SampleWrite]:
+    """Yields the samples that the ledger lacks, each series in the order of time."""
+    all_series = [*staging.series.values()]
+    for number, hour in staging.spool.outgoing():
+        twin_id, path = all_series[number].twin_id, all_series[number].path
+        position = Position(staging.files[hour.files[0]], hour.lines[0])
+        for samples in cut_into_batches(checked_samples(hour.times_us, hour.values)):
+            for each in fitting_batches(twin_id, path, samples, limits):
+                count = len(each.samples)
+                yield SampleWrite(each.message, each.cost, "samples", count, (twin_id,), position)
+
+
+def operations_of(writes: _Transaction) -> list[Operation]:
+    """Returns the operations of a transaction. Neighbouring batches of one twin share one."""
+    operations = []
+    for twins, group in groupby(writes, lambda each: each.twins):
+        batches = []
+        for each in group:
+            if isinstance(each, SampleWrite):
+                batches.append(each.batch)
+            else:
+                operations.append(each.message())
+        if batches:
+            operations.append(Operation())
+            operations[-1].record.twin_id = twins[0]
+            operations[-1].record.batches.extend(batches)
+    return operations
+
+
+def transactions_of(
+    writes: Iterable[Write | SampleWrite], limits: Limits
+) -> Iterator[_Transaction]:
+    """Packs writes into transactions."""
+    return Room.of(limits, per_block=PER_BLOCK).pack(
+        (each.twins[0] if isinstance(each, SampleWrite) else str(number), each.cost, each)
+        for number, each in enumerate(writes)
+    )
+
+
+class Delivery:
+    """The transactions of one run."""
+
+    def __init__(
+        self,
+        session: Session,
+        sender: Sender,
+        journal: Journal,
+        note: Callable[[int], None],
+        timeout_seconds: float | None,
+        *,
+        skips_rejections: bool,
+    ) -> None:
+        self._session = session
+        self._sender = sender
+        self._journal = journal
+        self._note = note
+        self._timeout_seconds = timeout_seconds
+        self._skips_rejections = skips_rejections
+        self._recorded = Counter[str]()
+        self._transactions = self._height = self._rejection_count = 0
+        self._rejections = Problems()
+        self._causes: dict[Hashable, str] = {}
+        """Why nothing more is sent for a twin whose creation failed, or for a twin and series."""
+
+    @property
+    def result(self) -> ImportResult:
+        """What has been done so far."""
+        counts = ImportCounts(**self._recorded)
+        return ImportResult(counts, self._transactions, self._height, self._rejections.grouped())
+
+    async def send(self, transactions: Iterable[_Transaction], *, in_order: bool = False) -> None:
+        """Sends one phase. After a failure it lets those in flight end, and raises the first."""
+        flying: dict[asyncio.Task[None], set[Hashable]] = {}
+        limit = 1 if in_order else _IN_FLIGHT_MAX
+        try:
+            for writes in transactions:
+                hours = _hours_of(writes)
+                while len(flying) >= limit or any(hours & each for each in flying.values()):
+                    await _next_outcome(flying)
+                flying[asyncio.create_task(self._deliver(writes))] = hours
+                await asyncio.sleep(0)  # it is sent while the next one is built
+            while flying:
+                await _next_outcome(flying)
+        except LedgerError:
+            if flying:
+                await asyncio.wait(flying)
+            raise
+        finally:
+            await cancel_and_wait(*flying)
+
+    async def _deliver(self, writes: _Transaction) -> None:
+        """Sends writes, and halves them if they are rejected, until the cause is alone."""
+        if self._causes:
+            writes = [each for each in writes if not self._is_dropped(each)]
+        if not writes:
+            return
+        try:
+            receipt = await self._commit(operations_of(writes))
+        except Rejected as rejection:
+            self._rejection_count += 1
+            if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
+                raise
+            if len(writes) == 1:
+                self._drop(writes[0], rejection)
+            else:
+                await self._deliver(writes[: len(writes) // 2])
+                await self._deliver(writes[len(writes) // 2 :])
+            return
+        self._transactions += 1
+        self._height = max(self._height, receipt.height)
+        for each in writes:
+            self._recorded[each.kind] += each.number
+        self._note(sum(each.number for each in writes))
+        self._sender.warn_after(receipt)
+
+    def _drop(self, write: Write | SampleWrite, rejection: Rejected) -> None:
+        cause = cause_of(rejection)
+        self._rejections.add(write.position, cause, rejection.detail, max(write.number, 1))
+        self._note(write.number)
+        if write.kind == "twins":
+            self._causes[write.twins[0]] = "the creation of a twin that it needs was rejected"
+        elif isinstance(write, SampleWrite) and rejection.code not in ABOUT_SAMPLES:
+            self._causes[write.twins[0], write.batch.series] = cause
+
+    def _is_dropped(self, write: Write | SampleWrite) -> bool:
+        keys: list[Hashable] = [*write.twins]
+        if isinstance(write, SampleWrite):
+            keys.append((write.twins[0], write.batch.series))
+        cause = next(filter(None, map(self._causes.get, keys)), "")
+        if cause:
+            self._rejections.add(write.position, cause, "", write.number)
+            self._note(write.number)
+        return bool(cause)
+
+    async def _commit(self, operations: Sequence[Operation]) -> TransactionReceipt:
+        await self._sender.warn_before(operations, (), self._timeout_seconds)
+        *shorter, longest = _LIFETIMES_SECONDS
+        for lifetime_seconds in shorter:
+            try:
+                return await self._attempt(operations, lifetime_seconds)
+            except Expired:
+                continue
+        return await self._attempt(operations, longest)
+
+    async def _attempt(self, operations: Sequence[Operation], lifetime: int) -> TransactionReceipt:
+        transaction = self._sender.draft(operations, (), lifetime).signed()
+        self._journal.add(transaction)
+        is_settled = False
+        try:
+            status = await self._sender.submit(transaction, timeout_seconds=self._timeout_seconds)
+            is_settled = True
+        except NoEffect as error:
+            # One node's word is not enough to sign the same samples again.
+            if isinstance(error, Expired):
+                await asyncio.sleep((transaction.expires_at_us - self._session.time.now_us) / 1e6)
+            is_settled = True
+            raise
+        finally:
+            if is_settled or not transaction.deliveries.open:
+                self._journal.remove(transaction)
+        return receipt_of(status)
+
+
+def incomplete(error: LedgerError, result: ImportResult) -> LedgerError:
+    """Returns the error of a run that stopped."""
+    detail = f"it recorded {result.recorded}, and stopped at {error.summary.removesuffix('.')}"
+    if isinstance(error, Rejected):
+        detail += ". With --skip-refused it leaves out what the ledger rejects"
+    return LedgerError(Code.IMPORT_INCOMPLETE, detail)
+
+
+async def _next_outcome(flying: dict[asyncio.Task[None], set[Hashable]]) -> None:
+    done, _ = await asyncio.wait(flying, return_when=asyncio.FIRST_COMPLETED)
+    task = done.pop()
+    del flying[task]
+    if task.cancelled() and flying:  # a command's first Ctrl-C stops only what is not yet sent
+        await asyncio.wait(flying)
+    task.result()
+
+
+def _hours_of(writes: _Transaction) -> set[Hashable]:
+    """Returns the hours at both ends of a transaction. Only those can be shared with another."""
+    return {
+        (each.twins, each.batch.series, each.batch.times_us[0] // HOUR_US)
+        for each in (writes[0], writes[-1])
+        if isinstance(each, SampleWrite)
+    }

@@ -1,0 +1,44 @@
+"""Groups an import's refusals and conflicts by their cause."""
+
+from typing import Any, Final
+
+from twinledger.client.importing.plan import ImportProblem
+from twinledger.exchange.records import Position
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.untrusted import shortened
+
+_CAUSES_MAX: Final = 1_000
+_OTHER_CAUSES: Final = "other causes"
+_VALUE_LENGTH_MAX: Final = 60
+
+
+class Problems:
+    """Counts problems by cause, and keeps the first of each as its example."""
+
+    def __init__(self, known: tuple[ImportProblem, ...] = ()) -> None:
+        self._counts = {each.cause: each.count for each in known}
+        self._examples = {each.cause: each.example for each in known}
+
+    def add(self, position: Position, cause: str, detail: str, count: int = 1) -> None:
+        """Counts a problem."""
+        if cause not in self._counts:
+            if len(self._counts) >= _CAUSES_MAX:
+                cause = _OTHER_CAUSES
+            self._examples.setdefault(cause, f"{position}: {detail}" if detail else str(position))
+        self._counts[cause] = self._counts.get(cause, 0) + count
+
+    def grouped(self) -> tuple[ImportProblem, ...]:
+        """Returns the groups, the largest first."""
+        causes = sorted(self._counts, key=lambda cause: -self._counts[cause])
+        return tuple(ImportProblem(it, self._counts[it], self._examples[it]) for it in causes)
+
+
+def cause_of(error: LedgerError) -> str:
+    """Returns the words that all errors with this code share."""
+    return LedgerError(error.code).summary.removesuffix(".")
+
+
+def value_text(value: Any) -> str:
+    """Returns the beginning of a value, for an example."""
+    return shortened(repr(value_to_json(value)), _VALUE_LENGTH_MAX)

@@ -1,0 +1,136 @@
+"""The steps of an import: read, compare, wait for earlier runs, and send phase by phase."""
+
+import asyncio
+import os
+import threading
+from collections.abc import Iterable, Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.importing.delivery import (
+    Delivery,
+    incomplete,
+    sample_writes,
+    transactions_of,
+)
+from twinledger.client.importing.journal import Journal
+from twinledger.client.importing.plan import (
+    Choices,
+    ImportCounts,
+    ImportPlan,
+    ImportResult,
+    ProgressCallback,
+)
+from twinledger.client.importing.planning import Planner, Request, Work, counter
+from twinledger.client.importing.staging import Staging
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.sending.sender import Sender
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.ledger.errors import Code, LedgerError
+
+_REPORT_SECONDS: Final = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class Importer:
+    """Does the work of one call of `Imports`."""
+
+    session: Session
+    sender: Sender
+    reads: Reads
+    progress: ProgressCallback | None
+    timeout_seconds: float | None
+
+    async def plan(
+        self,
+        sources: Iterable[object],
+        mapping_file: str | os.PathLike[str] | None,
+        options: Mapping[str, object],
+        choices: Choices,
+    ) -> ImportPlan:
+        """See `Imports.plan`."""
+        saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
+        mapping = saved.merged(TableMapping.of(options))
+        request = Request(await self._read(sources, mapping), mapping.model or "", choices)
+        return await self._compare(request, Journal(self.session.chain_id).mark())
+
+    async def run(self, plan: ImportPlan) -> ImportResult:
+        """See `Imports.run`."""
+        work = _work_of(plan)
+        if work.chain_id != self.session.chain_id:
+            raise LedgerError(Code.BAD_REQUEST, "the plan was made for another ledger")
+        plan.check()
+        if not plan.new.total:
+            return ImportResult(ImportCounts(), 0, 0)
+        self.sender.signer()  # it raises if nobody signs
+        journal = Journal(self.session.chain_id)
+        async with journal.locked(lambda: self._wait("another import")) as mark:
+            if mark != work.mark:
+                await journal.settle(self.session, lambda: self._wait("an interrupted import"))
+                plan = await self._compare(work.request, mark)
+                plan.check()
+            return await self._send(plan, journal)
+
+    def _wait(self, reason: str) -> None:
+        counter(self.progress, f"Waiting for {reason}", 0)
+
+    async def _read(self, sources: Iterable[object], mapping: TableMapping) -> Staging:
+        """Reads all sources in a thread, which ends soon after this call is cancelled."""
+        staging = Staging(self.session.limits, self.session.time.now_us)
+        is_cancelled = threading.Event()
+
+        def read() -> None:
+            for source in sources:
+                with closing(read_source(source, mapping)) as records:
+                    for record in records:
+                        if is_cancelled.is_set():
+                            return
+                        staging.add(record)
+
+        reading = asyncio.ensure_future(asyncio.to_thread(read))
+        try:
+            while not reading.done():
+                if self.progress is not None:
+                    self.progress("Reading", staging.item_count, 0)
+                await asyncio.wait([reading], timeout=_REPORT_SECONDS)
+            await reading
+        finally:
+            is_cancelled.set()
+            reading.cancel()
+        return staging
+
+    async def _compare(self, request: Request, mark: str) -> ImportPlan:
+        planner = Planner(self.session, self.sender, self.reads, request, self.timeout_seconds)
+        return await planner.plan(mark, self.progress)
+
+    async def _send(self, plan: ImportPlan, journal: Journal) -> ImportResult:
+        work = _work_of(plan)
+        comparison, limits = work.comparison, work.comparison.limits
+        delivery = Delivery(
+            self.session,
+            self.sender,
+            journal,
+            counter(self.progress, "Recording", plan.new.total),
+            self.timeout_seconds,
+            skips_rejections=plan.skip_refused,
+        )
+        try:
+            await delivery.send(work.models, in_order=True)
+            await delivery.send(transactions_of(comparison.creations, limits))
+            await delivery.send(transactions_of(comparison.changes, limits))
+            await delivery.send(transactions_of(sample_writes(comparison.staging, limits), limits))
+            await delivery.send(transactions_of(comparison.retirements, limits))
+        except LedgerError as error:
+            raise incomplete(error, delivery.result) from error
+        return delivery.result
+
+
+def _work_of(plan: ImportPlan) -> Work:
+    work = plan._work  # noqa: SLF001 - its own package
+    if not isinstance(work, Work):
+        raise LedgerError(Code.BAD_REQUEST, "a plan must come from imports.plan")
+    return work

@@ -1,0 +1,104 @@
+"""`ledger.imports`: brings files and DataFrames into the ledger."""
+
+import os
+from typing import Any
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Seconds
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.importing.plan import (
+    Choices,
+    ImportPlan,
+    ImportResult,
+    OnConflict,
+    ProgressCallback,
+)
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.sending.sender import Sender
+from twinledger.ledger.errors import Code, LedgerError
+
+
+@checked_methods
+class Imports:
+    """Imports into a ledger, available as `ledger.imports`."""
+
+    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+        self._session = session
+        self._sender = sender
+        self._reads = reads
+
+    async def plan(
+        self,
+        *sources: Any,
+        mapping: str | os.PathLike[str] | None = None,
+        on_conflict: str = "stop",
+        skip_refused: bool = False,
+        create_missing: bool = False,
+        progress: ProgressCallback | None = None,
+        timeout_seconds: Seconds | None = None,
+        **options: Any,
+    ) -> ImportPlan:
+        """Reads all the data and compares it with the ledger. It writes nothing.
+
+        Args:
+            sources: Paths of files or folders, binary files, or pandas DataFrames or Series.
+            mapping: A file with saved `options`.
+            on_conflict: `stop`, `skip` or `write`, for another value at the same time or path.
+            skip_refused: Whether `run` records the rest if something cannot be imported.
+            create_missing: Whether to create the twins that only relationships name.
+            progress: Called with a stage's name, the number done and the total (0 if unknown).
+            timeout_seconds: How long to try each read.
+            options: How tables are read, named like the command's options: `twin="pump-7"`,
+                `zone="Europe/Berlin"`, `relate={"locatedIn": "Room"}`.
+
+        Raises:
+            LedgerError: FILE_AMBIGUOUS, which names the option that decides; FILE_UNREADABLE or
+                FILE_TOO_LARGE; the errors of `Models.add` about DTDL documents.
+        """
+        # The importer takes long to load, and most programs never use it.
+        from twinledger.client.importing.importer import Importer  # noqa: PLC0415
+
+        if not sources:
+            raise LedgerError(Code.BAD_REQUEST, "an import needs a file or a DataFrame")
+        if on_conflict not in [*OnConflict]:
+            raise LedgerError(Code.BAD_REQUEST, "on_conflict must be 'stop', 'skip' or 'write'")
+        importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
+        choices = Choices(OnConflict(on_conflict), skip_refused, create_missing)
+        return await importer.plan(sources, mapping, options, choices)
+
+    async def run(
+        self,
+        plan: ImportPlan,
+        *,
+        progress: ProgressCallback | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> ImportResult:
+        """Records what is new in a plan. After any interruption, plan and run again.
+
+        It waits for other imports of this user into this ledger, and compares again if there were
+        any. `timeout_seconds` applies to each transaction.
+
+        Raises:
+            LedgerError: IMPORT_REFUSED or IMPORT_CONFLICT, before anything is sent;
+                IMPORT_INCOMPLETE, with the cause and what was recorded.
+        """
+        from twinledger.client.importing.importer import Importer  # noqa: PLC0415
+
+        importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
+        return await importer.run(plan)
+
+    async def load(
+        self, *sources: Any, timeout_seconds: Seconds | None = None, **options: Any
+    ) -> ImportResult:
+        """Calls `plan` and `run`. Whatever the plan leaves out or warns of is a `LedgerWarning`."""
+        plan = await self.plan(*sources, timeout_seconds=timeout_seconds, **options)
+        plan.check()
+        warn(f"Not imported: {count:,} {what}." for what, count in plan.losses.items())
+        warn(f"Refused: {each}" for each in plan.refusals)
+        warn(f"Conflict: {each}" for each in plan.conflicts)
+        warn(plan.warnings)
+        progress = options.get("progress")
+        result = await self.run(plan, progress=progress, timeout_seconds=timeout_seconds)
+        warn((f"Rejected: {each}" for each in result.rejections), may_raise=False)
+        return result

@@ -1,0 +1,297 @@
+"""Compares staged data with the ledger, and describes the outcome as a plan."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from pathlib import Path
+from typing import Final, TypeVar
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import redirected
+from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.delivery import (
+    SampleWrite,
+    operations_of,
+    sample_writes,
+    transactions_of,
+)
+from twinledger.client.importing.findings import cause_of
+from twinledger.client.importing.lookups import ModelLibrary, existing_twins
+from twinledger.client.importing.plan import Choices, ImportCounts, ImportPlan, ProgressCallback
+from twinledger.client.importing.refused_file import write_refusals
+from twinledger.client.importing.relationship_comparison import RelationshipComparison
+from twinledger.client.importing.sample_comparison import SampleComparison
+from twinledger.client.importing.staging import Staging
+from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
+from twinledger.client.models import new_models, packed, parse_documents
+from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.twin_lists import model_parents
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.sending.packing import Cost
+from twinledger.client.sending.sender import Sender
+from twinledger.client.writing.doubts import doubts
+from twinledger.client.writing.labels import label_warning
+from twinledger.consortium.namespaces import require_namespaces
+from twinledger.exchange.records import Position, TwinEntry
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.escapes import escape_twin_id, twin_name
+from twinledger.rule_text.coverage import mistaken_for
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.model_pb2 import Model
+
+_Item = TypeVar("_Item")
+
+_TRIED_MAX: Final = 50
+"""So many operations of each kind are simulated."""
+_TURN: Final = 2_000
+"""After so many twins the event loop gets a turn, so that Ctrl-C and progress arrive."""
+_LABELS_MAX: Final = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The data of an import, and the choices that were made for it.
+
+    Attributes:
+        model: The model of the twins that only samples name.
+    """
+
+    staging: Staging
+    model: str
+    choices: Choices
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What a plan carries for its run.
+
+    Attributes:
+        chain_id: The ledger that it was made for.
+        mark: The journal's mark from before the ledger was read.
+        models: The operations that register models, for each transaction.
+    """
+
+    request: Request
+    chain_id: bytes
+    mark: str
+    models: list[list[Write]]
+    comparison: Comparison
+
+    def write_refused(self, path: Path) -> None:
+        """See `ImportPlan.write_refused`."""
+        write_refusals(path, self.request.staging.spool.refusals())
+
+
+def counter(progress: ProgressCallback | None, stage: str, total: int) -> Callable[[int], None]:
+    """Begins a stage, and returns the function that counts its items."""
+    done = 0
+
+    def note(count: int) -> None:
+        nonlocal done
+        done += count
+        if progress is not None:
+            progress(stage, done, total)
+
+    note(0)
+    return note
+
+
+class Planner:
+    """Makes one plan."""
+
+    def __init__(
+        self,
+        session: Session,
+        sender: Sender,
+        reads: Reads,
+        request: Request,
+        timeout_seconds: float | None,
+    ) -> None:
+        self._session = session
+        self._sender = sender
+        self._reads = reads
+        self._request = request
+        self._staging = request.staging
+        self._seconds = timeout_seconds
+
+    async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
+        """Returns the plan. What the SDK would warn of becomes a part of it."""
+        warnings: list[str] = []
+        with redirected(warnings.append):
+            await self._session.linearize(
+                self._seconds
+            )  # an earlier run may have used another node
+            models, comparison = await self._compare(progress)
+            await self._try_out(comparison)
+        request, staging = self._request, self._staging
+        return ImportPlan(
+            notes=(*staging.notes, *comparison.notes),
+            new=ImportCounts(**comparison.new),
+            present=ImportCounts(**comparison.present),
+            series=comparison.series_count,
+            gaps=staging.gaps,
+            repeats=comparison.repeats,
+            conflicts=comparison.conflicts.grouped(),
+            refusals=comparison.refusals.grouped(),
+            losses=dict(staging.losses),
+            warnings=tuple(dict.fromkeys([*comparison.warnings, *warnings])),
+            on_conflict=request.choices.on_conflict,
+            skip_refused=request.choices.skip_refused,
+            _work=Work(request, self._session.chain_id, mark, models, comparison),
+        )
+
+    async def _compare(
+        self, progress: ProgressCallback | None
+    ) -> tuple[list[list[Write]], Comparison]:
+        staging, reads = self._staging, self._reads
+        agreed = (await reads.consortium(self._seconds, allow_uncertified=False)).consortium
+        changed = {*staging.twins, *(twin_id for twin_id, _ in staging.series)}
+        changed.update(source for source, _, _ in staging.relationships)
+        named = changed.union(target for _, _, target in staging.relationships)
+        named.update(it.successor for of in staging.twins.values() for it in of if it.successor)
+        total = len(named) + len(staging.twins) + len(staging.relationships) + staging.sample_count
+        note = counter(progress, "Comparing", total)
+        models: Sequence[Model] = ()
+        if staging.documents:
+            models = await parse_documents(reads, staging.documents, self._seconds)
+        library = ModelLibrary(reads, models)
+        existing = await existing_twins(reads, named, changed, note)
+        comparison = Comparison(
+            staging, agreed.limits, self._request.choices.on_conflict, existing, library
+        )
+        new = await new_models(reads, models, self._seconds) if models else []
+        if new:
+            member = names.member_of(self._sender.signer().identity)
+            require_namespaces(agreed, member, [each.id for each in new])
+        comparison.new["models"], comparison.present["models"] = len(new), len(models) - len(new)
+
+        entries = staging.twins | self._implied_twins(comparison)
+        labels = {entry.model for of_twin in entries.values() for entry in of_twin}
+        model_ids = await self._model_ids(comparison, entries, models)
+        await library.load(
+            {*labels, *model_ids.values(), *comparison.models.values()}, self._seconds
+        )
+        twins = TwinComparison(
+            comparison, model_ids, requires_models=bool(agreed.rules.require_models)
+        )
+        async for twin_id, of_twin in _in_turns(entries.items(), note, len(staging.twins)):
+            twins.add(twin_id, of_twin)
+        for twin_id, of_twin in entries.items():
+            if retired := next((each for each in of_twin if each.retired), None):
+                twins.add_retirement(twin_id, retired)
+        relationships = RelationshipComparison(comparison)
+        items = staging.relationships.items()
+        async for key, position in _in_turns(items, note, len(items)):
+            relationships.add(*key, position)
+        await relationships.warn_of_hubs(self._session, self._seconds)
+        samples = SampleComparison(comparison, self._session, reads, note)
+        for series in staging.series.values():
+            await samples.add(series)
+        return [*_model_writes(new, comparison)], comparison
+
+    def _implied_twins(self, comparison: Comparison) -> dict[str, list[TwinEntry]]:
+        """Returns entries for the twins that are to be created although no file describes them."""
+        staging, model = self._staging, self._request.model
+        wanted = [(it.twin_id, it.position, model) for it in staging.series.values()]
+        if self._request.choices.create_missing:
+            for (source, _, target), position in staging.relationships.items():
+                wanted += [(source, position, ""), (target, position, "")]
+        implied: dict[str, list[TwinEntry]] = {}
+        for twin_id, position, its_model in wanted:
+            is_known = twin_id in staging.twins or twin_id in comparison.existing
+            if not (is_known or twin_id in staging.refused_twins):
+                implied.setdefault(twin_id, [bare_entry(position, twin_id, its_model)])
+        if implied:
+            listed = some([*map(twin_name, implied)])
+            comparison.notes.append(f"not in the ledger yet, and created empty: {listed}")
+        return implied
+
+    async def _model_ids(
+        self, comparison: Comparison, entries: dict[str, list[TwinEntry]], models: Sequence[Model]
+    ) -> dict[str, str]:
+        """Returns what to write for each model that a file names otherwise than the ledger does."""
+        of_tables = {it.model: it.is_from_table for of_twin in entries.values() for it in of_twin}
+        labels = [each for each in of_tables if each and not each.startswith(CHECKED_PREFIX)]
+        if not labels:
+            return {}
+        known = {*await model_parents(self._reads), *(each.id for each in models)}
+        model_ids = {}
+        for number, label in enumerate(labels):
+            meant = mistaken_for(label, known) if number < _LABELS_MAX else []
+            if len(meant) == 1 and of_tables[label]:
+                model_ids[label] = meant[0]
+            elif meant:
+                comparison.warnings.append(label_warning(label, meant))
+            elif not label.isascii():
+                with suppress_codes(Code.BAD_TWIN_ID):  # the twin is then refused for its model
+                    model_ids[label] = escape_twin_id(label)
+        for label, model_id in islice(model_ids.items(), _TRIED_MAX):
+            comparison.notes.append(f"the model {label} is written as {model_id}")
+        return model_ids
+
+    async def _try_out(self, comparison: Comparison) -> None:
+        """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
+        limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
+        firsts: dict[object, SampleWrite] = {}
+        for each in islice(sample_writes(self._staging, limits), _TURN):
+            firsts.setdefault((each.twins, each.batch.series), each)
+            if len(firsts) == _TRIED_MAX or each.cost.size > limits.max_transaction_bytes // 100:
+                break
+        phases: list[Iterable[Write | SampleWrite]] = [
+            () if comparison.new["models"] else comparison.creations,
+            (each for each in comparison.changes if is_new.isdisjoint(each.twins)),
+            (each for each in firsts.values() if is_new.isdisjoint(each.twins)),
+        ]
+        for phase in phases:
+            if writes := next(transactions_of(islice(phase, _TRIED_MAX), limits), None):
+                await self._simulate(comparison, writes)
+        for writes in (
+            comparison.creations[:_TURN],
+            comparison.changes[:_TURN],
+            [*firsts.values()],
+        ):
+            comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)
+
+    async def _simulate(
+        self, comparison: Comparison, writes: Sequence[Write | SampleWrite]
+    ) -> None:
+        async with best_effort(self._session, self._seconds):  # not every writer may simulate
+            try:
+                await self._sender.simulate_once(operations_of(writes), self._seconds)
+            except Rejected as rejection:
+                is_known = not isinstance(writes[0], SampleWrite)
+                index = (rejection.receipt.failed_operation or 0) if is_known else 0
+                position = writes[min(index, len(writes) - 1)].position
+                comparison.refuse(position, cause_of(rejection), rejection.detail)
+
+
+def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[list[Write]]:
+    for transaction in packed(models, comparison.limits):
+        yield [
+            Write(
+                it.SerializeToString(),
+                Cost(0, 0),
+                "models",
+                1,
+                (),
+                Position(it.register_model.model.id),
+            )
+            for it in transaction
+        ]
+
+
+async def _in_turns(
+    items: Iterable[_Item], note: Callable[[int], None], count: int
+) -> AsyncIterator[_Item]:
+    """Yields items, and counts the first `count` of them."""
+    noted = 0
+    for number, item in enumerate(items, start=1):
+        yield item
+        if number % _TURN == 0 and number <= count:
+            note(number - noted)
+            noted = number
+            await asyncio.sleep(0)
+    note(count - noted)

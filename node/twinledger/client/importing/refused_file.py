@@ -1,0 +1,40 @@
+"""Writes the rows that an import leaves out as CSV, for a person to go through."""
+
+import csv
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+from twinledger.exchange.records import Refusal
+from twinledger.exchange.tables.cells import cell_text
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+
+_HEADER: Final = ("file", "line", "cause", "detail", "row")
+_START: Final = ",".join(_HEADER).encode("utf-8-sig")
+"""The byte-order mark makes spreadsheets read UTF-8."""
+_NUMBER: Final = re.compile(r"[+-]?[0-9.,]+")
+_FORMULA: Final = re.compile(r"(^|[;\t\r\n])[\s\"]*[=+\-@]")
+
+
+def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:
+    """Writes a line for each refusal. It replaces an earlier file of refusals, and no other."""
+    with errors_naming(path):
+        if path.is_file():
+            with path.open("rb") as previous:
+                if previous.read(len(_START)) not in (_START, b""):
+                    detail = (
+                        f"{path} exists and is no list of refused rows; --refused names another"
+                    )
+                    raise LedgerError(Code.CONFIG_INVALID, detail)
+        with path.open("w", encoding="utf-8-sig", errors="backslashreplace", newline="") as file:
+            writer = csv.writer(file)
+            writer.writerow(_HEADER)
+            for (name, line), cause, detail, cells in refusals:
+                writer.writerow(map(_as_text, (name, str(line or ""), cause, detail, *cells)))
+
+
+def _as_text(cell: str) -> str:
+    is_formula = _FORMULA.search(cell) and not _NUMBER.fullmatch(cell)
+    return cell_text(cell, among_numbers=True) if is_formula else cell

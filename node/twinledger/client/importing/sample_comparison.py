@@ -1,0 +1,260 @@
+"""Decides which samples the ledger lacks, hour by hour.
+
+The ledger has a proven digest of each hour. If that is the digest of the file's first samples, as
+after an earlier or interrupted import, no sample needs to be fetched, and pruning does no harm.
+"""
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import groupby
+from operator import eq
+from typing import Any, Final, TypeAlias
+
+from twinledger.client.connection.session import Session
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.findings import value_text
+from twinledger.client.importing.fitting import KnownModel, identity
+from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.spool import Hour
+from twinledger.client.importing.staging import (
+    StagedSeries,
+    in_order_of_time,
+    sample_cells,
+    selected,
+)
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.exchange.records import Position
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name, twin_name
+from twinledger.ledger.limits import HOUR_US
+from twinledger.twins.range_totals import Totals
+from twinledger.twins.totals import chain_samples
+
+_Recorded: TypeAlias = Sequence[tuple[int, Any]]
+
+_WINDOW_SAMPLES: Final = 100_000
+"""About so many samples are compared at a time."""
+_PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
+
+
+class SampleComparison:
+    """Plans the samples of an import, after its twins. The new ones go to the spool."""
+
+    def __init__(
+        self, comparison: Comparison, session: Session, reads: Reads, note: Callable[[int], None]
+    ) -> None:
+        self._comparison = comparison
+        self._session = session
+        self._reads = reads
+        self._note = note
+        self._new_series = Counter[str]()
+
+    async def add(self, series: StagedSeries) -> None:
+        """Plans one series."""
+        comparison, spool = self._comparison, self._comparison.staging.spool
+        hours = spool.staged(series.number, str(series))
+        if cause := self._fault(series):
+            count = sum(len(each.lines) for each in hours)
+            detail = f"{series}, all {count:,} samples"
+            comparison.refuse(series.position, cause, detail, count=count)
+            self._note(count)
+            return
+        before = comparison.new["samples"]
+        for window in _windows(hours):
+            wanted = [self._wanted(series, each) for each in window]
+            new = await self._new(series, [each for each in wanted if each.lines])
+            if new and comparison.is_retired(series.twin_id):
+                count = sum(len(each.lines) for each in new)
+                cause = "the twin is retired, and takes no samples"
+                comparison.refuse(self._position(new[0], 0), cause, str(series), count=count)
+            else:
+                spool.add_outgoing(series.number, new)
+                comparison.new["samples"] += sum(len(each.lines) for each in new)
+            self._note(sum(len(each.lines) for each in window))
+            await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
+        comparison.series_count += comparison.new["samples"] > before
+
+    def _fault(self, series: StagedSeries) -> str:
+        """Returns why no sample of a series can be recorded, if so."""
+        comparison, twin_id = self._comparison, series.twin_id
+        if twin_id not in comparison.models:
+            return "the twin of the samples is refused"
+        if model := comparison.model_of(twin_id):
+            try:
+                model.compiled.series_type(series.path)
+            except LedgerError as error:
+                return f"{error.detail}; --column renames a column, and --ignore leaves it out"
+        twin = whole(comparison.existing.get(twin_id))
+        known = [each.name for each in twin.series] if twin else []
+        if series.path not in known:
+            self._new_series[twin_id] += 1
+            if len(known) + self._new_series[twin_id] > (limit := comparison.limits.max_properties):
+                return f"a twin may have {limit:,} series; a vote can raise max_properties"
+        return ""
+
+    def _wanted(self, series: StagedSeries, hour: Hour) -> Hour:
+        """Returns an hour's samples as they would be recorded: fitted, sorted and each once."""
+        if model := self._comparison.model_of(series.twin_id):
+            hour = self._fitted(series, hour, model)
+        hour = in_order_of_time(hour)
+        if series.is_from_ledger or not _has_equal_times(hour):
+            return hour
+        firsts: dict[object, int] = {}
+        for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
+            firsts.setdefault((time_us, identity(value)), index)
+        self._comparison.repeats += len(hour.lines) - len(firsts)
+        return selected(hour, [*firsts.values()])
+
+    def _fitted(self, series: StagedSeries, hour: Hour, model: KnownModel) -> Hour:
+        value_type = model.compiled.series_type(series.path)
+        with suppress(LedgerError):  # the loop below finds the samples
+            return hour._replace(values=list(map(value_type.conform, hour.values)))
+        fitting = []
+        for index, value in enumerate(hour.values):
+            try:
+                hour.values[index] = model.fitted(value_type, series.path, value, True)
+                fitting.append(index)
+            except LedgerError as error:
+                names = twin_name(series.twin_id), path_name(series.path)
+                cells = sample_cells(*names, hour.times_us[index], value)
+                position = self._position(hour, index)
+                self._comparison.refuse(position, error.detail, value_text(value), cells)
+        return selected(hour, fitting)
+
+    async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
+        """Returns the samples of some hours that are to be recorded."""
+        totals = await self._totals(series, hours)
+        recorded: dict[int, _Recorded | None] = {}
+        for hour in hours:
+            if (known := totals.get(_start(hour))) and known.count <= len(hour.lines):
+                first = hour.times_us[: known.count], hour.values[: known.count]
+                if chain_samples(ZERO_HASH, *first) == known.digest:
+                    recorded[known.from_us] = [*zip(*first, strict=True)]
+        differing = [it for it in map(_start, hours) if it in totals and it not in recorded]
+        recorded |= await self._fetched(series, differing, totals)
+        new = []
+        for hour in hours:
+            if (of_hour := recorded.get(_start(hour), ())) is None:
+                position = self._position(hour, 0)
+                self._comparison.refuse(position, _PRUNED, str(series), count=len(hour.lines))
+            elif (missing := self._missing(series, hour, of_hour)).lines:
+                new.append(missing)
+        return new
+
+    async def _totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
+        """Returns the totals of the hours in a window that have samples in the ledger."""
+        twin = whole(self._comparison.existing.get(series.twin_id))
+        if twin is None or not hours:
+            return {}
+        from_us, to_us = _start(hours[0]), _start(hours[-1]) + HOUR_US
+        spans = [(it.earliest_us, it.latest_us) for it in twin.series if it.name == series.path]
+        # A series that this identity may not read is not listed. Asking then fails, as it should.
+        if not twin.partial and not any(first < to_us and last >= from_us for first, last in spans):
+            return {}
+        request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
+        request.hourly = True
+        return {it.from_us: it for it in await self._reads.totals(request, None) if it.count}
+
+    async def _fetched(
+        self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
+    ) -> dict[int, _Recorded | None]:
+        """Returns the recorded samples of some hours; None for an hour whose blocks are pruned."""
+        if not starts:
+            return {}
+        count = sum(it.count for start, it in totals.items() if starts[0] <= start <= starts[-1])
+        if len(starts) == 1 or count <= _WINDOW_SAMPLES:
+            span = Timestamp(starts[0]), Timestamp(starts[-1] + HOUR_US)
+            try:
+                samples = await read_samples(
+                    self._session, self._reads, series.twin_id, series.path, *span
+                )
+            except LedgerError as error:
+                if error.code is not Code.PRUNED:
+                    raise
+                if len(starts) == 1:
+                    return {starts[0]: None}
+            else:
+                by_hour = defaultdict[int, list[tuple[int, Any]]](list)
+                for sample in samples:
+                    by_hour[sample[0] - sample[0] % HOUR_US].append(sample)
+                return {start: by_hour[start] for start in starts}
+        earlier = await self._fetched(series, starts[: len(starts) // 2], totals)
+        return earlier | await self._fetched(series, starts[len(starts) // 2 :], totals)
+
+    def _missing(self, series: StagedSeries, hour: Hour, recorded: _Recorded) -> Hour:
+        """Returns the samples of an hour that are not among the recorded ones, and no conflict."""
+        count = len(recorded)
+        begins_alike = count <= len(hour.lines) and all(
+            time_us == other_us and (value is other or identity(value) == identity(other))
+            for (time_us, value), other_us, other in zip(
+                recorded, hour.times_us, hour.values, strict=False
+            )
+        )
+        if begins_alike and (series.is_from_ledger or not _has_equal_times(hour)):
+            self._comparison.present["samples"] += count
+            return Hour._make([column[count:] for column in hour]) if count else hour
+        by_time = defaultdict[int, list[Any]](list)
+        for time_us, value in recorded:
+            by_time[time_us].append(value)
+        missing: list[int] = []
+        for time_us, group in groupby(range(len(hour.lines)), hour.times_us.__getitem__):
+            missing += self._missing_at(series, hour, [*group], by_time.get(time_us, []))
+        return selected(hour, missing)
+
+    def _missing_at(
+        self, series: StagedSeries, hour: Hour, indexes: list[int], recorded: list[Any]
+    ) -> list[int]:
+        """Does the same for the samples of one time. Each recorded one stands for one of them."""
+        unmatched, missing = Counter(map(identity, recorded)), []
+        for index in indexes:
+            if unmatched[key := identity(hour.values[index])]:
+                unmatched[key] -= 1
+                self._comparison.present["samples"] += 1
+            else:
+                missing.append(index)
+        if not missing:
+            return []
+        if others := [each for each in recorded if unmatched[identity(each)]]:
+            cause, other = "the time already has another value in the ledger", others[0]
+        elif len(indexes) > 1 and not series.is_from_ledger:
+            cause = "the time has different values in the import itself"
+            other = hour.values[next(each for each in indexes if each != missing[-1])]
+        else:
+            return missing
+        time, value = Timestamp(hour.times_us[missing[-1]]).isoformat(), hour.values[missing[-1]]
+        detail = f"{series} at {time} is {value_text(other)} and {value_text(value)}"
+        position = self._position(hour, missing[-1])
+        return missing if self._comparison.conflict(position, cause, detail) else []
+
+    def _position(self, hour: Hour, index: int) -> Position:
+        return Position(self._comparison.staging.files[hour.files[index]], hour.lines[index])
+
+
+def _start(hour: Hour) -> int:
+    return hour.times_us[0] - hour.times_us[0] % HOUR_US
+
+
+def _has_equal_times(hour: Hour) -> bool:
+    return any(map(eq, hour.times_us, hour.times_us[1:]))
+
+
+def _windows(hours: Iterable[Hour]) -> Iterator[list[Hour]]:
+    """Groups hours so that one call returns the totals of each group."""
+    window: list[Hour] = []
+    count = 0
+    for hour in hours:
+        is_far = window and _start(hour) - _start(window[0]) >= PAGE_SIZE * HOUR_US
+        if is_far or count >= _WINDOW_SAMPLES:
+            yield window
+            window, count = [], 0
+        window.append(hour)
+        count += len(hour.lines)
+    if window:
+        yield window

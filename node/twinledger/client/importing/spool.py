@@ -1,0 +1,109 @@
+"""Keeps the samples and refusals of an import on disk, so that a file of any size fits in memory.
+
+The database is SQLite's temporary one: it has no name, and vanishes however the process ends.
+"""
+
+import pickle
+import sqlite3
+import weakref
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
+
+from twinledger.exchange.records import Position, Refusal
+from twinledger.ledger.errors import Code, LedgerError
+
+HOUR_SAMPLES_MAX: Final = 4_000_000
+"""An hour of one series is sorted and compared in memory."""
+
+_SCHEMA: Final = """
+    PRAGMA journal_mode = OFF;
+    CREATE TABLE staged (series INTEGER, hour INTEGER, content BLOB);
+    CREATE INDEX staged_hours ON staged (series, hour);
+    CREATE TABLE outgoing (series INTEGER, content BLOB);
+    CREATE TABLE refusals (is_of_file INTEGER, content BLOB);
+"""
+
+
+class Hour(NamedTuple):
+    """Samples of one series in one hour, as columns. `files` has the number of each file."""
+
+    times_us: list[int]
+    values: list[Any]
+    lines: list[int]
+    files: list[int]
+
+
+class Spool:
+    """The temporary database. One thread at a time may use it."""
+
+    def __init__(self) -> None:
+        self._database = sqlite3.connect("", check_same_thread=False)
+        weakref.finalize(self, self._database.close)
+        self._database.executescript(_SCHEMA)
+
+    def stage(self, series: int, hours: Iterable[tuple[int, Hour]]) -> None:
+        """Adds samples that were read. An hour, numbered from 1970, may come in many parts."""
+        rows = ((series, number, pickle.dumps(tuple(hour))) for number, hour in hours)
+        with _room_needed():
+            self._database.executemany("INSERT INTO staged VALUES (?, ?, ?)", rows)
+
+    def staged(self, series: int, name: str) -> Iterator[Hour]:
+        """Yields the hours of a series in the order of time, each in the order of the files.
+
+        Raises:
+            LedgerError: FILE_TOO_LARGE, which calls the series `name`.
+        """
+        query = "SELECT hour, content FROM staged WHERE series = ? ORDER BY hour, rowid"
+        for _, rows in groupby(self._database.execute(query, (series,)), itemgetter(0)):
+            hour = Hour([], [], [], [])
+            for _, content in rows:
+                for column, part in zip(hour, _loaded(content), strict=True):
+                    column.extend(part)
+                if len(hour.times_us) > HOUR_SAMPLES_MAX:
+                    detail = f"{name} has more than {HOUR_SAMPLES_MAX:,} samples in one hour"
+                    raise LedgerError(Code.FILE_TOO_LARGE, detail)
+            yield hour
+
+    def add_outgoing(self, series: int, hours: Iterable[Hour]) -> None:
+        """Adds samples that the ledger lacks."""
+        rows = ((series, pickle.dumps(tuple(each))) for each in hours)
+        with _room_needed():
+            self._database.executemany("INSERT INTO outgoing VALUES (?, ?)", rows)
+
+    def outgoing(self) -> Iterator[tuple[int, Hour]]:
+        """Yields them with their series, in the order in which they were added."""
+        for series, content in self._database.execute("SELECT * FROM outgoing ORDER BY rowid"):
+            yield series, Hour(*_loaded(content))
+
+    def add_refusal(self, refusal: Refusal, *, is_of_file: bool) -> None:
+        """Adds a refusal. One that `is_of_file` does not depend on the ledger."""
+        content = pickle.dumps((*refusal.position, *refusal[1:]))
+        with _room_needed():
+            self._database.execute("INSERT INTO refusals VALUES (?, ?)", (is_of_file, content))
+
+    def refusals(self) -> Iterator[Refusal]:
+        """Yields all refusals."""
+        for (content,) in self._database.execute("SELECT content FROM refusals ORDER BY rowid"):
+            file, line, *rest = _loaded(content)
+            yield Refusal(Position(file, line), *rest)
+
+    def forget_comparison(self) -> None:
+        """Removes all that came from comparing with the ledger."""
+        self._database.execute("DELETE FROM outgoing")
+        self._database.execute("DELETE FROM refusals WHERE NOT is_of_file")
+
+
+def _loaded(content: bytes) -> Any:
+    return pickle.loads(content)  # noqa: S301 - this process wrote it, into a file without a name
+
+
+@contextmanager
+def _room_needed() -> Iterator[None]:
+    try:
+        yield
+    except sqlite3.OperationalError as error:
+        detail = f"the import's temporary file cannot grow ({error}); TMPDIR chooses its folder"
+        raise LedgerError(Code.FILE_TOO_LARGE, detail) from error

@@ -1,0 +1,239 @@
+"""Takes in the records of an import's files, and makes every check that needs no ledger."""
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from operator import le
+from typing import Any, Final
+
+from twinledger.client.importing.findings import Problems, cause_of, value_text
+from twinledger.client.importing.spool import Hour, Spool
+from twinledger.client.samples import are_plain, sample_of
+from twinledger.client.sending.guards import check_positions
+from twinledger.client.wire import to_message
+from twinledger.exchange.records import (
+    Gaps,
+    Loss,
+    ModelDocument,
+    Note,
+    Position,
+    Record,
+    Refusal,
+    RelationshipEntry,
+    SampleRun,
+    TwinEntry,
+)
+from twinledger.ledger import escapes, names
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US, Limits
+from twinledger.ledger.values import from_wire
+from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
+
+ENTRIES_MAX: Final = 2_000_000
+"""The most twins, relationships and series of one import. Unlike samples they stay in memory."""
+_NOTES_MAX: Final = 40
+_LOSSES_MAX: Final = 100
+_FUTURE: Final = "the time is in the future; is the zone right?"
+
+
+@dataclass(slots=True)
+class StagedSeries:
+    """A series whose samples are in the spool, under its `number`."""
+
+    number: int
+    twin_id: str
+    path: str
+    position: Position
+    is_from_ledger: bool = False
+
+    def __str__(self) -> str:
+        return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
+
+
+class Staging:
+    """All that an import has read, with ids and paths in the ledger's form.
+
+    Attributes:
+        documents: The DTDL documents, by name.
+        twins: The entries of each twin. A twin may stand in several rows or files.
+        refused_twins: The twins that have a refused entry.
+        relationships: The position of each source, name and target.
+        series: The series, by twin and path.
+        files: The names of the files with samples; an `Hour` has their numbers.
+        sample_count: The number of samples in the spool.
+    """
+
+    def __init__(self, limits: Limits, now_us: int) -> None:
+        self._limits = limits
+        self._latest_us = now_us + SAMPLE_LEAD_US_MAX
+        self.spool = Spool()
+        self.documents: dict[str, bytes] = {}
+        self.twins: dict[str, list[TwinEntry]] = {}
+        self.refused_twins: set[str] = set()
+        self.relationships: dict[tuple[str, str, str], Position] = {}
+        self.series: dict[tuple[str, str], StagedSeries] = {}
+        self.files: list[str] = []
+        self.sample_count = self.gaps = 0
+        self.notes: dict[str, None] = {}
+        self.losses = Counter[str]()
+        self.refusals = Problems()
+
+    @property
+    def item_count(self) -> int:
+        """How much has been read so far."""
+        return self.sample_count + len(self.twins) + len(self.relationships) + len(self.documents)
+
+    def add(self, record: Record) -> None:
+        """Takes in one record.
+
+        Raises:
+            LedgerError: FILE_TOO_LARGE.
+        """
+        match record:
+            case TwinEntry():
+                self._add_twin(record)
+            case RelationshipEntry():
+                self._add_relationship(record)
+            case SampleRun():
+                self._add_samples(record)
+            case ModelDocument(name, content):
+                self._add_document(name, content)
+            case Refusal():
+                self._refuse(record)
+            case Loss(what, number):
+                is_listed = what in self.losses or len(self.losses) < _LOSSES_MAX
+                self.losses[what if is_listed else "things of other kinds"] += number
+            case Gaps(number):
+                self.gaps += number
+            case Note(text):
+                self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
+        if len(self.twins) + len(self.relationships) + len(self.series) > ENTRIES_MAX:
+            detail = f"an import takes at most {ENTRIES_MAX:,} twins, relationships and series"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _add_document(self, name: str, content: bytes) -> None:
+        while self.documents.setdefault(name, content) != content:
+            name += "'"
+
+    def _refuse(self, refusal: Refusal) -> None:
+        self.refusals.add(*refusal[:3])
+        self.spool.add_refusal(refusal, is_of_file=True)
+
+    def _add_twin(self, entry: TwinEntry) -> None:
+        twin_id = ""
+        try:
+            twin_id = names.twin_id(escapes.escape_twin_id(entry.id))
+            entry = replace(
+                entry,
+                reported=self._by_path(entry.reported),
+                desired=self._by_path(entry.desired),
+                successor=entry.successor and escapes.escape_twin_id(entry.successor),
+            )
+        except LedgerError as error:
+            self.refused_twins.add(twin_id)
+            self._refuse(Refusal(entry.position, cause_of(error), error.detail, [entry.id]))
+        else:
+            self.twins.setdefault(twin_id, []).append(entry)
+
+    def _by_path(self, values: Mapping[str, Any]) -> dict[str, Any]:
+        by_path = {self._path(name): value for name, value in values.items()}
+        if len(by_path) < len(values):
+            raise LedgerError(Code.BAD_PATH, "two properties have the same name")
+        return by_path
+
+    def _path(self, name: str) -> str:
+        return names.path(escapes.escape_path(name), self._limits.max_path_depth)
+
+    def _add_relationship(self, entry: RelationshipEntry) -> None:
+        try:
+            source = names.twin_id(escapes.escape_twin_id(entry.source))
+            name = names.relationship(escapes.escape_relationship(entry.name))
+            target = names.twin_id(escapes.escape_twin_id(entry.target))
+        except LedgerError as error:
+            self._refuse(Refusal(entry.position, cause_of(error), error.detail, entry[1:]))
+        else:
+            self.relationships.setdefault((source, name, target), entry.position)
+
+    def _add_samples(self, run: SampleRun) -> None:
+        try:
+            key = names.twin_id(escapes.escape_twin_id(run.twin)), self._path(run.series)
+        except LedgerError as error:
+            for index in range(len(run.lines)):
+                self._refuse_sample(run, index, cause_of(error), error.detail)
+            return
+        if not (are_plain(run.times_us, run.values) and max(run.times_us) <= self._latest_us):
+            run = self._valid_part(run)
+        if not run.lines:
+            return
+        if key not in self.series:
+            position = Position(run.file, run.lines[0])
+            self.series[key] = StagedSeries(len(self.series), *key, position)
+        if self.files[-1:] != [run.file]:
+            self.files.append(run.file)
+        series = self.series[key]
+        series.is_from_ledger |= run.is_from_ledger
+        self.sample_count += len(run.lines)
+        self.spool.stage(series.number, _by_hour(run, len(self.files) - 1))
+
+    def _valid_part(self, run: SampleRun) -> SampleRun:
+        """Refuses the samples that no ledger takes, and returns the others."""
+        valid = replace(run, times_us=[], values=[], lines=[])
+        texts: set[str] = set()
+        for index, (time_us, value) in enumerate(zip(run.times_us, run.values, strict=True)):
+            try:
+                # A long text series repeats a few words, and checking one takes microseconds.
+                if not (type(value) is str and value in texts and 0 <= time_us <= self._latest_us):
+                    self._check_sample(time_us, value)
+            except LedgerError as error:
+                self._refuse_sample(run, index, cause_of(error), error.detail)
+                continue
+            if time_us > self._latest_us:
+                self._refuse_sample(run, index, _FUTURE, Timestamp(time_us).isoformat())
+                continue
+            if type(value) is str:
+                texts.add(value)
+            valid.times_us.append(time_us)
+            valid.values.append(value)
+            valid.lines.append(run.lines[index])
+        return valid
+
+    def _check_sample(self, time_us: int, value: Any) -> None:
+        sample_of(Timestamp(time_us), value)
+        if type(value) in (list, dict):
+            from_wire(to_message(value), self._limits)
+            check_positions(value)
+
+    def _refuse_sample(self, run: SampleRun, index: int, cause: str, detail: str) -> None:
+        cells = sample_cells(run.twin, run.series, run.times_us[index], run.values[index])
+        self._refuse(Refusal(Position(run.file, run.lines[index]), cause, detail, cells))
+
+
+def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:
+    """Returns the cells that stand for a refused sample."""
+    text = value if isinstance(value, str) else value_text(value)
+    return [Timestamp(time_us).isoformat(), twin, series, text]
+
+
+def in_order_of_time(hour: Hour) -> Hour:
+    """Sorts samples. Those of one time keep their order."""
+    times_us = hour.times_us
+    if all(map(le, times_us, times_us[1:])):
+        return hour
+    return selected(hour, sorted(range(len(times_us)), key=times_us.__getitem__))
+
+
+def selected(hour: Hour, indexes: list[int]) -> Hour:
+    """Returns the samples at some indexes."""
+    return Hour._make([column[index] for index in indexes] for column in hour)
+
+
+def _by_hour(run: SampleRun, file: int) -> Iterator[tuple[int, Hour]]:
+    samples = in_order_of_time(Hour(run.times_us, run.values, run.lines, [file] * len(run.lines)))
+    times_us, start = samples.times_us, 0
+    while start < len(times_us):
+        number = times_us[start] // HOUR_US
+        end = bisect_left(times_us, (number + 1) * HOUR_US, start)
+        yield number, Hour._make([column[start:end] for column in samples])
+        start = end

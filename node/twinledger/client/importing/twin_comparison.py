@@ -1,0 +1,270 @@
+"""Decides which twins to create, and which properties of existing twins to set."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, TypeAlias
+
+from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.findings import cause_of, value_text
+from twinledger.client.importing.fitting import identity
+from twinledger.client.importing.lookups import whole
+from twinledger.client.operations import Change, Operation
+from twinledger.client.records.twins import Twin
+from twinledger.client.sending.guards import check_positions
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.wire import to_message
+from twinledger.client.writing.objects import reshaped
+from twinledger.exchange.records import Position, TwinEntry
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name, segment_name, twin_name
+from twinledger.ledger.names import Section
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1 import operation_pb2
+
+_Key: TypeAlias = tuple[Section, str]
+_Values: TypeAlias = dict[_Key, Any]
+
+_SECTIONS: Final = {
+    Section.REPORTED: operation_pb2.SECTION_REPORTED,
+    Section.DESIRED: operation_pb2.SECTION_DESIRED,
+}
+_ABSENT: Final = object()
+_MODEL_MISSING: Final = "is not registered; import its DTDL file or folder in the same command"
+
+
+class _RefusedError(Exception):
+    """A twin cannot be imported. The arguments are the cause and the detail."""
+
+
+class TwinComparison:
+    """Plans the twins of an import."""
+
+    def __init__(
+        self, comparison: Comparison, model_ids: Mapping[str, str], *, requires_models: bool
+    ) -> None:
+        """`model_ids` has the model that a name in a file stands for, where that is another."""
+        self._comparison = comparison
+        self._model_ids = model_ids
+        self._requires_models = requires_models
+        self._room = Room.of(comparison.limits)
+
+    def add(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
+        """Plans one twin, or refuses it whole."""
+        comparison, position = self._comparison, entries[0].position
+        if twin_id in comparison.refused_twins:  # another of its rows is
+            return
+        try:
+            if twin := whole(comparison.existing.get(twin_id)):
+                self._update(twin, entries)
+            else:
+                self._create(twin_id, entries)
+        except _RefusedError as refusal:
+            cause, detail = refusal.args
+        except LedgerError as error:
+            is_general = error.code is Code.MODEL_VIOLATION  # its detail never has the value
+            cause, detail = (error.detail, "") if is_general else (cause_of(error), error.detail)
+        else:
+            return
+        if twin_id not in comparison.existing:
+            comparison.refused_twins.add(twin_id)
+            comparison.models.pop(twin_id, None)
+        name = twin_name(twin_id)
+        comparison.refuse(position, cause, f"{name}: {detail}" if detail else name, [name])
+
+    def add_retirement(self, twin_id: str, entry: TwinEntry) -> None:
+        """Plans the retirement of a twin, once all twins are planned."""
+        comparison = self._comparison
+        if twin_id not in comparison.models:
+            return
+        if comparison.is_retired(twin_id):
+            comparison.present["retirements"] += 1
+        elif entry.successor and (
+            entry.successor not in comparison.models or entry.successor == twin_id
+        ):
+            cause = "the successor of a retired twin does not exist"
+            comparison.refuse(entry.position, cause, twin_name(entry.successor), [entry.id])
+        else:
+            retire = operation_pb2.RetireTwin(twin_id=twin_id, successor_id=entry.successor)
+            twins = (twin_id, entry.successor)
+            write = self._write(Operation(retire_twin=retire), "retirements", 1, twins, entry)
+            comparison.plan(comparison.retirements, write)
+
+    def _create(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
+        comparison, label = self._comparison, _model_named(entries)
+        model = comparison.models[twin_id] = self._model_ids.get(label, label)
+        if model.startswith(CHECKED_PREFIX) and comparison.model_of(twin_id) is None:
+            raise _RefusedError(f"the model {model} {_MODEL_MISSING}", "")
+        if self._requires_models and not model.startswith(CHECKED_PREFIX):
+            cause = "this ledger requires a registered model for every twin; --model names one"
+            raise _RefusedError(cause, "")
+        values = self._values(twin_id, entries)
+        self._check_count(len(values))
+        operation = Operation()
+        operation.create_twin.twin_id, operation.create_twin.model = twin_id, model
+        _add_changes(operation.create_twin.changes, values)
+        write = self._write(operation, "twins", 1, (twin_id,), entries[0])
+        if self._room.share(write.cost) > 1:  # its properties follow in several transactions
+            updates = [*self._updates(twin_id, None, [*values.items()], entries[0])]
+            comparison.changes += [each._replace(number=0) for each in updates]
+            del operation.create_twin.changes[:]
+            write = self._write(operation, "twins", 1, (twin_id,), entries[0])
+        comparison.plan(comparison.creations, write)
+
+    def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
+        comparison, label = self._comparison, _model_named(entries)
+        if label and twin.model not in (label, self._model_ids.get(label)):
+            cause = "the twin exists with another model, and an import migrates no twin"
+            raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")
+        stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
+        values, changed, added = self._values(twin.id, entries), [], 0
+        for key, value in values.items():
+            _refuse_private(twin, key)
+            previous = _value_at(stored, key)
+            if previous is _ABSENT:
+                added += 1
+            elif identity(previous) == identity(value):
+                comparison.present["properties"] += 1
+                continue
+            elif not comparison.conflict(
+                entries[0].position,
+                "the property has another value in the ledger",
+                f"{_subject(twin.id, key)} is {value_text(previous)}, not {value_text(value)}",
+            ):
+                continue
+            changed.append((key, value))
+        if changed and twin.retired:
+            raise _RefusedError("the twin is retired, and takes no changes", "")
+        if added and twin.partial:
+            cause = (
+                "this identity may not read all of the twin, so a value might be replaced unseen"
+            )
+            raise _RefusedError(cause, "")
+        self._check_count(len(stored) + added if added else 0)
+        for write in [*self._updates(twin.id, twin, changed, entries[0])]:
+            comparison.plan(comparison.changes, write)
+        comparison.present["twins"] += 1
+
+    def _updates(
+        self, twin_id: str, twin: Twin | None, items: list[tuple[_Key, Any]], entry: TwinEntry
+    ) -> Iterator[Write]:
+        """Yields the operations that set some values, each small enough for a transaction."""
+        if not items:
+            return
+        operation = Operation()
+        operation.update_twin.twin_id = twin_id
+        _add_changes(operation.update_twin.changes, dict(items))
+        if twin is not None:
+            (operation,) = reshaped([operation], twin_id, twin)
+        write = self._write(operation, "properties", len(items), (twin_id,), entry)
+        if self._room.share(write.cost) <= 1:
+            yield write
+        elif len(items) == 1:
+            cause = "a value does not fit a transaction (the limit max_transaction_bytes)"
+            raise _RefusedError(cause, path_name(items[0][0][1]))
+        else:
+            yield from self._updates(twin_id, twin, items[: len(items) // 2], entry)
+            yield from self._updates(twin_id, twin, items[len(items) // 2 :], entry)
+
+    def _values(self, twin_id: str, entries: Sequence[TwinEntry]) -> _Values:
+        """Returns the values of all entries of a twin, as its model takes them."""
+        model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[_Key]()
+        for entry in entries:
+            for key, written in _items(entry):
+                value = written
+                if model is not None:
+                    value_type = model.compiled.property_type(*key)
+                    value = model.fitted(value_type, key[1], value, entry.is_from_table)
+                if type(value) in (list, dict):
+                    check_positions(value)
+                if key in values and identity(values[key]) != identity(value):
+                    both = f"{value_text(values[key])} and {value_text(value)}"
+                    cause = "the property has different values in the import itself"
+                    detail = f"{_subject(twin_id, key)} is {both}"
+                    if not self._comparison.conflict(entry.position, cause, detail):
+                        left_out.add(key)
+                values[key] = value
+        for key in left_out:
+            del values[key]
+        for section, path in values:
+            if above := next((it for it in _paths_above(path) if (section, it) in values), None):
+                detail = f"{path_name(path)} and {path_name(above)}"
+                raise _RefusedError("a property lies below another one", detail)
+        return values
+
+    def _check_count(self, count: int) -> None:
+        if count > (limit := self._comparison.limits.max_properties):
+            cause = f"a twin may have {limit:,} properties; a vote can raise max_properties"
+            raise _RefusedError(cause, f"it would have {count:,}")
+
+    def _write(
+        self, operation: Operation, kind: str, number: int, twins: tuple[str, ...], entry: TwinEntry
+    ) -> Write:
+        cost = Cost.of(operation, self._comparison.limits)
+        return Write(operation.SerializeToString(), cost, kind, number, twins, entry.position)
+
+
+def bare_entry(position: Position, twin_id: str, model: str = "") -> TwinEntry:
+    """Returns the entry of a twin that a file only refers to."""
+    return TwinEntry(position, twin_id, model, is_from_table=True)
+
+
+def _model_named(entries: Sequence[TwinEntry]) -> str:
+    if len(entries) == 1:
+        return entries[0].model
+    labels = sorted({each.model for each in entries} - {""})
+    if len(labels) > 1:
+        raise _RefusedError("the twin has different models in the import", " and ".join(labels))
+    return labels[0] if labels else ""
+
+
+def _items(entry: TwinEntry) -> Iterator[tuple[_Key, Any]]:
+    for path, value in entry.reported.items():
+        yield (Section.REPORTED, path), value
+    for path, value in entry.desired.items():
+        yield (Section.DESIRED, path), value
+
+
+def _add_changes(changes: Any, values: _Values) -> None:
+    for (section, path), value in values.items():
+        changes.append(Change(path=path, section=_SECTIONS[section], set=to_message(value)))
+
+
+def _subject(twin_id: str, key: _Key) -> str:
+    desired = "desired " if key[0] is Section.DESIRED else ""
+    return f"{desired}{path_name(key[1])} of {twin_name(twin_id)}"
+
+
+def _paths_above(path: str) -> Iterator[str]:
+    while path := path.rpartition("/")[0]:
+        yield path
+
+
+def _refuse_private(twin: Twin, key: _Key) -> None:
+    path = f"{key[0]}/{key[1]}/"
+    for each in twin.contents:
+        # An erased one too: the file may be older than the erasure.
+        if path.startswith(f"{each.path}/") or each.path.startswith(path):
+            cause = "the property is private in the ledger, and an import would make it public"
+            raise _RefusedError(f"{cause}; --ignore leaves out a column", path_name(key[1]))
+
+
+def _value_at(stored: _Values, key: _Key) -> Any:
+    """Returns the stored value at a path, whether its object is stored whole or by fields."""
+    section, path = key
+    if key in stored:
+        return stored[key]
+    for above in _paths_above(path):
+        if (section, above) in stored:
+            value = stored[section, above]
+            for name in path.removeprefix(f"{above}/").split("/"):
+                if type(value) is dict:
+                    value = value.get(name, value.get(segment_name(name), _ABSENT))
+            return value
+    fields: dict[str, Any] = {}
+    for (its_section, its_path), value in stored.items():
+        if its_section is section and its_path.startswith(f"{path}/"):
+            *folders, name = its_path.removeprefix(f"{path}/").split("/")
+            parent = fields
+            for folder in folders:
+                parent = parent.setdefault(segment_name(folder), {})
+            parent[segment_name(name)] = value
+    return fields or _ABSENT
