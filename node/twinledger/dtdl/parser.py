@@ -105,7 +105,7 @@ def looks_like_dtdl(content: bytes) -> bool:
     Other JSON is not, even if it has models inside, as an exported graph does.
     """
     try:
-        return any(map(_is_meant_as_interface, as_list(json.loads(content))))
+        return is_meant_as_dtdl(json.loads(content))
     except (ValueError, RecursionError):
         text = content.replace(b"\0", b"")  # also in UTF-16
     first_key = _FIRST_KEY.search(text)
@@ -113,6 +113,11 @@ def looks_like_dtdl(content: bytes) -> bool:
         return True
     is_of_interface = first_key[1].decode(errors="replace") in DTDL_3.classes["Interface"]
     return is_of_interface and _SIGN_OF_DTDL.search(text) is not None
+
+
+def is_meant_as_dtdl(content: Any) -> bool:
+    """Returns whether parsed JSON is an interface or has one in its list, valid or not."""
+    return any(map(_is_meant_as_interface, as_list(content)))
 
 
 def _is_meant_as_interface(content: Any) -> bool:

@@ -1,12 +1,162 @@
-"""Recognizes a graph file by its content."""
+"""Recognizes a graph file by its content, and hands it to the reader of its format."""
 
-from collections.abc import Iterator
+import re
+import zipfile
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from pathlib import Path
+from typing import Any, Final
 
-from twinledger.exchange.records import Record
+from twinledger.dtdl.parser import is_meant_as_dtdl
+from twinledger.exchange.graphs import azure, azure_sheets, ditto
+from twinledger.exchange.graphs.documents import begins_like_json, check_size, json_values
+from twinledger.exchange.packages import open_zip
+from twinledger.exchange.records import Note, Position, Record
+from twinledger.exchange.tables.sheets import sheet_rows
+from twinledger.files.user_files import errors_naming, read_file
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+
+_Values = Iterable[tuple[Position, Any]]
+
+_START_BYTES: Final = 65_536
+_AAS_XML: Final = re.compile(
+    rb"(?:\xef\xbb\xbf)?\s*<.*?xmlns[:\w]{0,40}=.https?://(?:www\.)?admin-shell\.io/aas/", re.DOTALL
+)
+_PAGE_KEYS: Final = ("items", "result", "value")
+"""Where the answers of Ditto, of AAS servers and of Azure have their list."""
+_CURSOR_KEYS: Final = ("cursor", "nextPageOffset", "continuationToken", "nextLink")
+_OF_AAS: Final = frozenset(
+    {"assetAdministrationShells", "submodels", "conceptDescriptions", "modelType"}
+)
+_KNOWN: Final = (
+    "DTDL, Azure Digital Twins (Explorer's export or an import job), Ditto things and AAS"
+)
 
 
 def read_graph(path: Path, name: str, sheet: str | None = None) -> Iterator[Record] | None:
-    """Returns the records of a graph or DTDL file; None if it may be a table."""
-    del path, name, sheet
+    """Returns the records of a graph or DTDL file, after a note that names its format.
+
+    Args:
+        path: The file.
+        name: What messages call it.
+        sheet: The sheet to read, if it is a workbook.
+
+    Returns:
+        None if the file is neither JSON, nor AAS, nor a spreadsheet of Azure's Explorer.
+
+    Raises:
+        LedgerError: FILE_UNREADABLE or FILE_TOO_LARGE, also while the records are read.
+    """
+    with errors_naming(Path(name), Code.FILE_UNREADABLE), path.open("rb") as file:
+        start = file.read(_START_BYTES)
+    if start.startswith(b"PK\x03\x04"):
+        return _read_zip(path, name, sheet)
+    if begins_like_json(start, name):
+        return _read_json(path, name)
+    if _AAS_XML.match(start):
+        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+
+        check_size(path.stat().st_size, name)
+        text = read_file(path, Code.FILE_UNREADABLE)
+        return _noted(name, "an AAS environment in XML", aas_files.read_xml(text, name))
     return None
+
+
+def _noted(name: str, what: str, records: Iterable[Record]) -> Iterator[Record]:
+    yield Note(f"{name}: {what}")
+    try:
+        yield from records
+    except RecursionError:  # what could just be parsed can be too deep to walk through
+        raise LedgerError(Code.FILE_UNREADABLE, f"{name} is nested too deeply") from None
+
+
+def _read_zip(path: Path, name: str, sheet: str | None) -> Iterator[Record] | None:
+    with open_zip(path, name) as package:
+        is_aasx = _is_aasx(package)
+        may_be_graph = azure_sheets.may_be_graph(package)
+    if is_aasx:
+        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+
+        return _noted(name, "an AASX package", aas_files.read_package(path, name))
+    if may_be_graph and (records := azure_sheets.read_sheet(sheet_rows(path, name, sheet), name)):
+        return _noted(name, "a spreadsheet of Azure Digital Twins Explorer", records)
+    return None
+
+
+def _is_aasx(package: zipfile.ZipFile) -> bool:
+    if "_rels/.rels" not in package.namelist():
+        return False
+    with package.open("_rels/.rels") as stream:
+        return b"/aasx-origin" in stream.read(_START_BYTES)
+
+
+def _read_json(path: Path, name: str) -> Iterator[Record]:
+    rest = json_values(path, name)
+    start, first = next(rest)
+    values = chain([(start, first)], rest)
+    if is_meant_as_dtdl(first):
+        return _noted(name, "DTDL models", _models(values, start))
+    if isinstance(first, dict) and azure.GRAPH in first:
+        return _noted(name, "a graph from Azure Digital Twins Explorer", azure.read_export(values))
+    notes: list[Note] = []
+    items = _items(values, notes)
+    position, item = next(items, (start, None))
+    items = chain([(position, item)], items)
+    keys = item.keys() if isinstance(item, dict) else {}.keys()
+    if "Section" in keys and item["Section"] in ("Header", "Models", "Twins", "Relationships"):
+        what, records = "an import job of Azure Digital Twins", azure.read_items(items)
+    elif "$dtId" in keys or "$relationshipName" in keys:
+        what, records = "twins or relationships of Azure Digital Twins", azure.read_items(items)
+    elif "thingId" in keys or ("policyId" in keys and {"attributes", "features"} & keys):
+        what, records = "things of Eclipse Ditto", ditto.read_things(items)
+    elif _OF_AAS & keys:
+        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+
+        what, records = "an AAS environment in JSON", aas_files.read_json(items, name)
+    else:
+        raise LedgerError(Code.FILE_UNREADABLE, _unknown(name, item))
+    return _noted(name, what, chain(records, notes))
+
+
+def _unknown(name: str, item: Any) -> str:
+    if item is None:
+        return f"{name} is JSON without any entries"
+    if isinstance(item, dict) and "operation" in item:
+        return f"{name} holds operations of twinledger; send them with {Step.SUBMIT_OPERATIONS}"
+    return f"{name} is JSON of no known format. The known ones are {_KNOWN}"
+
+
+def _models(values: _Values, start: Position) -> Iterator[Record]:
+    for number, (position, content) in enumerate(values, start=1):
+        name = start.file if number == 1 else f"{position}, document {number}"
+        yield azure.model_document(name, content)
+
+
+def _items(values: _Values, notes: list[Note]) -> Iterator[tuple[Position, Any]]:
+    """Yields values, but for a list or a page its entries. Adds a note if pages are missing."""
+    page: dict[str, Any] = {}
+    for position, value in values:
+        entries = value
+        if isinstance(value, dict):
+            if value.keys().isdisjoint(_PAGE_KEYS) or not (key := _page_key(value)):
+                yield position, value
+                continue
+            page, entries = value, value[key]
+        for entry in entries if isinstance(entries, list) else [entries]:
+            yield Position(position.file), entry
+        last = position.file
+    paging = page.get("paging_metadata")
+    paging = paging if isinstance(paging, dict) else page
+    if any(paging.get(key) not in (None, "", -1) for key in _CURSOR_KEYS):
+        notes.append(Note(f"{last}: it ends with a cursor, so its source has more pages"))
+
+
+def _page_key(value: dict[str, Any]) -> str:
+    """Returns the key of a page's list; empty if this is a twin that has such a property."""
+    is_entry = not value.keys().isdisjoint(
+        ("$dtId", "$targetId", "thingId", "modelType", "operation")
+    )
+    return (
+        "" if is_entry else next((it for it in _PAGE_KEYS if isinstance(value.get(it), list)), "")
+    )

@@ -52,6 +52,7 @@ class Step(Enum):
     LIST_RULES = "rule list --profile PROFILE"
     SHOW_RULE = "rule show RULE --profile PROFILE"
 
+    SUBMIT_OPERATIONS = "tx submit OPERATIONS_FILE --profile PROFILE"
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
     VERIFY = "verify PROOF_FILE --chain-id CHAIN_ID"
