@@ -82,6 +82,8 @@ class Module:
         if name in self.imported:
             module, alias = self.imported[name]
             return f"from {module} import {ast.unparse(alias)}"
+        if f"import {name}" in (ast.unparse(x) for x in self.body if isinstance(x, ast.Import)):
+            return f"import {name}"
         assigned = [each for each in self.body if isinstance(each, ast.Assign | ast.AnnAssign)]
         constants = {ast.unparse(each).split()[0].rstrip(":") for each in assigned}
         is_defined = name in constants or self.definition(name)

@@ -7,5 +7,6 @@ function takes. The SDK and its credentials use this package; a node's hot paths
 It is no library because pydantic, which nodes use, is not in a client's install and would add to
 the start of every command, and a plain type checker lacks the stricter rules of ``forms``.
 
-Read in this order: ``checking`` (the decorators), then ``forms`` (what each annotation accepts).
+Read in this order: ``checking`` (the decorators), then ``forms`` (what each annotation accepts)
+and ``names`` (the annotations that turn a plant's own names into ids and paths).
 """

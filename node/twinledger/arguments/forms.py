@@ -36,6 +36,13 @@ class Between:
     unit: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Escaped:
+    """Marks an `Annotated` text as a name, which `escape` converts. An empty one stays empty."""
+
+    escape: Callable[[str], str]
+
+
 UNCHECKED: Final = "unchecked"
 """Marks an `Annotated` type, such as a recursive one, that the function checks itself."""
 READ_LATER: Final = "read later"
@@ -142,6 +149,8 @@ def _marked(annotation: Any, mark: Any) -> _Form:
     form = _form_of(annotation)
     if mark == READ_LATER:
         return replace(form, content=_unchanged)
+    if isinstance(mark, Escaped):
+        return replace(form, content=lambda name: name and mark.escape(_text(name)))
     is_range = isinstance(mark, Between) and annotation in (int, float)
     invariant(is_range, f"the mark {mark!r} on {annotation!r} cannot be checked")
     description = f"{form.description} ({mark.unit})" if mark.unit else form.description
@@ -210,11 +219,13 @@ def _entries(check_key: Check, check_value: Check, values: Mapping[Any, Any]) ->
     entries = {}
     for key, value in values.items():
         try:
-            check_key(key)
+            checked_key = check_key(key)
         except MismatchError as mismatch:
             raise MismatchError(f" has a key that{mismatch.rest}", mismatch.code) from None
+        if checked_key in entries:
+            raise MismatchError(f" has two keys that stand for {checked_key}")
         try:
-            entries[key] = check_value(value)
+            entries[checked_key] = check_value(value)
         except MismatchError as mismatch:
             raise mismatch.at(key) from None
     return entries

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
+from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -32,11 +33,11 @@ class AccessControl:
 
     async def grant(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -52,11 +53,11 @@ class AccessControl:
 
     async def revoke(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -75,10 +76,10 @@ class AccessControl:
 
     async def drop(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         *,
-        path: str = "",
+        path: KeyName = "",
         effect: Effect = Effect.GRANT,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -96,12 +97,12 @@ class AccessControl:
 
     async def sign_off(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         required: Count,
         parties: Sequence[str],
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -119,9 +120,9 @@ class AccessControl:
 
     async def lift(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
-        path: str = "",
+        path: KeyName = "",
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -138,7 +139,7 @@ class AccessControl:
 
     async def transfer(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         new_owner: str,
         *,
         expected_version: int | None = None,
@@ -153,7 +154,9 @@ class AccessControl:
         operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
         return await self._sender.commit(operation, timeout_seconds, authors)
 
-    async def policy(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
+    async def policy(
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
+    ) -> TwinPolicy:
         """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         Raises:
@@ -163,8 +166,8 @@ class AccessControl:
 
     async def explain(
         self,
-        twin_id: str,
-        path: str = "",
+        twin_id: TwinName,
+        path: KeyName = "",
         *,
         identity: str = "",
         timeout_seconds: Seconds | None = None,

@@ -3,16 +3,20 @@
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
+from twinledger.arguments.names import TwinPrefix
 from twinledger.client.access import AccessControl
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener, opened_proof
+from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
+from twinledger.client.importing.imports import Imports
 from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
@@ -48,8 +52,8 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger import names
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import watched_id
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 
 WINDOW: Final = 1024
@@ -67,6 +71,7 @@ class Ledger:
         rules: Adds, accepts and reads the rules that act by themselves.
         predictions: Records forecasts and anomaly scores.
         identities: Admits, revokes and lists identities.
+        imports: Brings files and DataFrames in.
         access: Changes, reads and explains the policies of twins.
     """
 
@@ -86,6 +91,7 @@ class Ledger:
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
+        self.imports: Imports = Imports(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 
     @property
@@ -374,7 +380,7 @@ class Ledger:
         return height
 
     def watch(
-        self, *twin_ids: str, prefix: str = "", after: Cursor | None = None
+        self, *twin_ids: str, prefix: TwinPrefix = "", after: Cursor | None = None
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
@@ -385,9 +391,52 @@ class Ledger:
         Raises:
             LedgerError: BAD_TWIN_ID for an id or a prefix that no twin can have, such as `pump-*`.
         """
-        watched = [names.twin_id(each) for each in twin_ids]
-        updates = self._reads.watch(watched, names.twin_id_prefix(prefix), after)
+        watched = [watched_id(each) for each in twin_ids]
+        updates = self._reads.watch(watched, prefix, after)
         return self._opener.updates(updates, is_endless=True)
+
+    async def export(
+        self,
+        path: Path | str,
+        *,
+        format: str = "",  # noqa: A002 - named like the option
+        prefix: TwinPrefix = "",
+        samples: bool = False,
+        history: bool = False,
+        force: bool = False,
+        progress: ExportProgress | None = None,
+    ) -> Export:
+        """Writes the ledger at one certified height to a file, as far as this identity may read it.
+
+        The file appears whole or not at all, and `Export.left_out` says what it lacks. What it
+        holds is proven, but the completeness of the lists of twins and models is not.
+
+        Args:
+            path: The file. With the format `csv`, a name that does not end in `.csv` is a folder.
+            format: `archive`, `azure`, `xlsx` or `csv`; by default the name's ending decides.
+            prefix: Only twins whose ids begin with this, and only their models.
+            samples: Whether to add all samples.
+            history: Whether to add all updates, which only an archive holds.
+            force: Whether to replace an existing file.
+            progress: Called in the event loop with a stage, the number done, and the total or 0.
+
+        Raises:
+            LedgerError: EXPORT_FAILED; BAD_REQUEST if the format is unclear.
+        """
+        from twinledger.client.exporting.exports import export  # noqa: PLC0415 - slow to load
+
+        return await export(
+            self._session,
+            self._reads,
+            self._past,
+            Path(path),
+            format_name=format,
+            prefix=prefix,
+            samples=samples,
+            history=history,
+            force=force,
+            progress=progress,
+        )
 
     async def consortium(
         self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None

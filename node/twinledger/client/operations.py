@@ -4,12 +4,13 @@ Each function returns one `Operation` of the wire contract; `ledger.submit(*oper
 several succeed or fail together. `from_json` reads any operation from its JSON form.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Count, Microseconds, Time
+from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName
 from twinledger.client.samples import Pairs, batch_message, cut_into_batches, samples_by_series
 from twinledger.client.wire import (
     Value,
@@ -28,10 +29,12 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_key, escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
+from twinledger.ledger.wire import is_repeated
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import (
     access_pb2,
@@ -48,6 +51,14 @@ Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
 
 _SHORTHANDS: Final = ("delete", "set", "increment", "desired")
+_ESCAPES: Final[dict[str, Callable[[str], str]]] = {
+    **dict.fromkeys(("twin_id", "source_id", "target_id", "successor_id"), escape_twin_id),
+    **dict.fromkeys(("Relate.name", "Unrelate.name"), escape_relationship),
+    **dict.fromkeys(("PropertyChange.path", "series", "name"), escape_path),
+    "path": escape_key,
+}
+"""The fields of operations that hold a name."""
+_WITH_NAMES: Final = ("changes", "batches", "rule", "sign_off")
 
 _SECTIONS: Final = {
     Section.REPORTED: operation_pb2.SECTION_REPORTED,
@@ -56,20 +67,20 @@ _SECTIONS: Final = {
 
 
 @checked
-def set_property(path: str, value: Value, section: Section = Section.REPORTED) -> Change:
+def set_property(path: PathName, value: Value, section: Section = Section.REPORTED) -> Change:
     """Sets a property to a value."""
     return Change(path=path, section=_SECTIONS[section], set=_value(value, "value"))
 
 
 @checked
-def delete_property(path: str, section: Section = Section.REPORTED) -> Change:
+def delete_property(path: PathName, section: Section = Section.REPORTED) -> Change:
     """Deletes a property, which must exist."""
     return Change(path=path, section=_SECTIONS[section], delete=True)
 
 
 @checked
 def increment_property(
-    path: str, amount: float | Decimal, section: Section = Section.REPORTED
+    path: PathName, amount: float | Decimal, section: Section = Section.REPORTED
 ) -> Change:
     """Adds to an int or a double. Two ints give an int, and anything else a double."""
     return Change(path=path, section=_SECTIONS[section], increment=_value(amount, "amount"))
@@ -106,12 +117,12 @@ def _value(value: Value, argument: str, key: str | None = None) -> value_pb2.Val
 
 @checked
 def create_twin(
-    twin_id: str,
+    twin_id: TwinName,
     changes: Iterable[Change] = (),
     *,
     model: str = "",
-    set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
-    desired: Mapping[str, Value] | None = None,
+    set: Mapping[PathName, Value] | None = None,  # noqa: A002 - named like the change
+    desired: Mapping[PathName, Value] | None = None,
     observed_at: Time | None = None,
 ) -> Operation:
     """Creates a twin, owned by the member of the transaction's first author.
@@ -136,13 +147,13 @@ def create_twin(
 
 @checked
 def update_twin(
-    twin_id: str,
+    twin_id: TwinName,
     changes: Iterable[Change] = (),
     *,
-    set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
-    delete: Iterable[str] = (),
-    increment: Mapping[str, float | Decimal] | None = None,
-    desired: Mapping[str, Value] | None = None,
+    set: Mapping[PathName, Value] | None = None,  # noqa: A002 - named like the change
+    delete: Iterable[PathName] = (),
+    increment: Mapping[PathName, float | Decimal] | None = None,
+    desired: Mapping[PathName, Value] | None = None,
     expected_version: int | None = None,
     observed_at: Time | None = None,
 ) -> Operation:
@@ -173,8 +184,8 @@ def update_twin(
 
 @checked
 def record(
-    twin_id: str,
-    samples: Mapping[str, Pairs],
+    twin_id: TwinName,
+    samples: Mapping[PathName, Pairs],
     *,
     expected_version: int | None = None,
     observed_at: Time | None = None,
@@ -196,9 +207,9 @@ def record(
 
 @checked
 def relate(
-    source_id: str,
-    name: str,
-    target_id: str,
+    source_id: TwinName,
+    name: LinkName,
+    target_id: TwinName,
     *,
     expected_version: int | None = None,
     observed_at: Time | None = None,
@@ -217,9 +228,9 @@ def relate(
 
 @checked
 def unrelate(
-    source_id: str,
-    name: str,
-    target_id: str,
+    source_id: TwinName,
+    name: LinkName,
+    target_id: TwinName,
     *,
     expected_version: int | None = None,
     observed_at: Time | None = None,
@@ -270,9 +281,9 @@ def disable_rule(rule: str, *, everywhere: bool = False) -> Operation:
 
 @checked
 def retire_twin(
-    twin_id: str,
+    twin_id: TwinName,
     *,
-    successor: str = "",
+    successor: TwinName = "",
     expected_version: int | None = None,
     observed_at: Time | None = None,
 ) -> Operation:
@@ -289,7 +300,7 @@ def retire_twin(
 
 @checked
 def send_command(
-    twin_id: str, name: str, value: Value = None, *, deadline: Time, device: str = ""
+    twin_id: TwinName, name: PathName, value: Value = None, *, deadline: Time, device: str = ""
 ) -> Operation:
     """Asks a twin's devices to do something. The version in its event is the request's number.
 
@@ -313,7 +324,12 @@ def send_command(
 
 @checked
 def answer_command(
-    twin_id: str, name: str, number: int, result: Value = None, *, error: str | None = None
+    twin_id: TwinName,
+    name: PathName,
+    number: int,
+    result: Value = None,
+    *,
+    error: str | None = None,
 ) -> Operation:
     """Answers a request: it is done, perhaps with a `result`, or it failed with an `error`."""
     answer = operation_pb2.AnswerCommand(twin_id=twin_id, name=name, number=number)
@@ -327,7 +343,7 @@ def answer_command(
 
 
 @checked
-def raise_event(twin_id: str, name: str, value: Value = None) -> Operation:
+def raise_event(twin_id: TwinName, name: PathName, value: Value = None) -> Operation:
     """Adds an event to a twin's history, where watches see it. It changes nothing else."""
     event = operation_pb2.RaiseEvent(twin_id=twin_id, name=name)
     if value is not None:
@@ -337,8 +353,8 @@ def raise_event(twin_id: str, name: str, value: Value = None) -> Operation:
 
 @checked
 def put_content(
-    twin_id: str,
-    path: str,
+    twin_id: TwinName,
+    path: PathName,
     commitment: bytes,
     readers: Iterable[str],
     *,
@@ -365,8 +381,8 @@ def put_content(
 
 @checked
 def share_content(
-    twin_id: str,
-    path: str,
+    twin_id: TwinName,
+    path: PathName,
     *,
     add: Iterable[str] = (),
     remove: Iterable[str] = (),
@@ -385,7 +401,9 @@ def share_content(
 
 
 @checked
-def erase_content(twin_id: str, path: str, *, expected_version: int | None = None) -> Operation:
+def erase_content(
+    twin_id: TwinName, path: PathName, *, expected_version: int | None = None
+) -> Operation:
     """Asks every holder to destroy every version of the private property or file at a path."""
     erase = content_pb2.EraseContent(twin_id=twin_id, path=path, expected_version=expected_version)
     return Operation(erase_content=erase)
@@ -396,7 +414,7 @@ def rule(
     subject: str,
     permissions: Iterable[Permission],
     *,
-    path: str = "",
+    path: KeyName = "",
     effect: Effect = Effect.GRANT,
     expires_at: Time | None = None,
 ) -> access_pb2.AccessRule:
@@ -416,7 +434,7 @@ def sign_off(
     parties: Sequence[str],
     permissions: Iterable[Permission],
     *,
-    path: str = "",
+    path: KeyName = "",
     expires_at: Time | None = None,
 ) -> access_pb2.SignOff:
     """Returns a sign-off: `required` of the parties must sign changes at and below a path."""
@@ -431,7 +449,7 @@ def sign_off(
 
 @checked
 def put_rule(
-    twin_id: str, rule: access_pb2.AccessRule, *, expected_version: int | None = None
+    twin_id: TwinName, rule: access_pb2.AccessRule, *, expected_version: int | None = None
 ) -> Operation:
     """Adds a rule to a twin's policy, replacing any with the same path, subject and effect."""
     return Operation(
@@ -443,10 +461,10 @@ def put_rule(
 
 @checked
 def delete_rule(
-    twin_id: str,
+    twin_id: TwinName,
     subject: str,
     *,
-    path: str = "",
+    path: KeyName = "",
     effect: Effect = Effect.GRANT,
     expected_version: int | None = None,
 ) -> Operation:
@@ -469,7 +487,7 @@ delete_access_rule = delete_rule
 
 @checked
 def put_sign_off(
-    twin_id: str, sign_off: access_pb2.SignOff, *, expected_version: int | None = None
+    twin_id: TwinName, sign_off: access_pb2.SignOff, *, expected_version: int | None = None
 ) -> Operation:
     """Demands several signatures for a part of a twin."""
     return Operation(
@@ -481,7 +499,7 @@ def put_sign_off(
 
 @checked
 def delete_sign_off(
-    twin_id: str, *, path: str = "", expected_version: int | None = None
+    twin_id: TwinName, *, path: KeyName = "", expected_version: int | None = None
 ) -> Operation:
     """Removes the sign-off at a path."""
     return Operation(
@@ -493,7 +511,7 @@ def delete_sign_off(
 
 @checked
 def transfer_twin(
-    twin_id: str, new_owner: str, *, expected_version: int | None = None
+    twin_id: TwinName, new_owner: str, *, expected_version: int | None = None
 ) -> Operation:
     """Transfers a twin to another member. An admin or operator of that member must sign too."""
     return Operation(
@@ -691,7 +709,8 @@ def from_json(content: Any, path: str = "") -> Operation:
     """Returns the operation that parsed JSON describes (docs/json.md).
 
     Beyond the dialect, an operation with a list of `changes` accepts the shorthands `delete`,
-    `set`, `increment` and `desired`. They apply in that order, before the listed changes.
+    `set`, `increment` and `desired`. They apply in that order, before the listed changes. Ids and
+    paths may be a plant's own names.
 
     Args:
         content: The parsed JSON.
@@ -705,6 +724,9 @@ def from_json(content: Any, path: str = "") -> Operation:
         shorthands = {name: content[name] for name in _SHORTHANDS if name in content}
         content = {name: item for name, item in content.items() if name not in shorthands}
         shorthands = {name: item for name, item in shorthands.items() if item is not None}
+        if content.get("operation") == "relate" and (shorthands or "properties" in content):
+            problem = "the ledger stores no properties of a relationship; put them in a twin"
+            json_form.refuse(path, problem)
     operation = json_form.message_from_json(Operation, content, path)
     check_stated_times(operation)
     message = getattr(operation, str(operation.WhichOneof("kind")))
@@ -716,7 +738,20 @@ def from_json(content: Any, path: str = "") -> Operation:
         changes = [*_expand(name, entries, entries_path), *message.changes]
         message.ClearField("changes")
         message.changes.extend(changes)
+    _escape_names(message)
     return operation
+
+
+def _escape_names(message: Any) -> None:
+    """Escapes the names in a message. What cannot be a name is left for the ledger to refuse."""
+    for field, content in message.ListFields():
+        escape = _ESCAPES.get(f"{message.DESCRIPTOR.name}.{field.name}", _ESCAPES.get(field.name))
+        if field.name in _WITH_NAMES and field.message_type is not None:
+            for each in content if is_repeated(field) else [content]:
+                _escape_names(each)
+        elif escape is not None:
+            with suppress_codes(Code.BAD_TWIN_ID, Code.BAD_PATH, Code.BAD_RELATIONSHIP):
+                setattr(message, field.name, escape(content))
 
 
 def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
@@ -724,7 +759,9 @@ def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
     if shorthand == "delete":
         if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
             json_form.refuse(path, "expected a list of paths")
-        return _changes(delete=entries)
+        return [
+            Change(path=each, section=_SECTIONS[Section.REPORTED], delete=True) for each in entries
+        ]
     if not isinstance(entries, dict):
         json_form.refuse(path, "expected an object of paths and values")
     values: dict[str, Any] = {

@@ -6,6 +6,7 @@ from operator import itemgetter
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import FiniteSeconds, Seconds, Time
+from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.recorded_samples import read_samples
@@ -54,7 +55,11 @@ class Predictions:
         self._reads = reads
 
     async def read(
-        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
     ) -> InputSamples:
         """Returns the numbers among `twins.samples`, ordered by time, and all of one height.
 
@@ -82,9 +87,9 @@ class Predictions:
 
     async def forecast(
         self,
-        predictor: str,
-        twin_id: str,
-        series: str,
+        predictor: TwinName,
+        twin_id: TwinName,
+        series: PathName,
         points: Pairs,
         *,
         model: ModelHash,
@@ -116,15 +121,15 @@ class Predictions:
 
     async def anomaly(
         self,
-        predictor: str,
-        twin_id: str,
-        series: str,
+        predictor: TwinName,
+        twin_id: TwinName,
+        series: PathName,
         scores: Pairs,
         *,
         model: ModelHash,
         inputs: Iterable[PredictionInput],
         threshold: float,
-        events: str,
+        events: PathName,
         horizon_seconds: FiniteSeconds,
         assumptions: str = "",
         timeout_seconds: Seconds | None = None,

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from twinledger.arguments.checking import checked, checked_methods
 from twinledger.arguments.forms import Count, Time
+from twinledger.arguments.names import KeyName, PathName, TwinName
 from twinledger.client.wire import microseconds, request
 from twinledger.files import durable
 from twinledger.files.text import as_written
@@ -81,13 +82,13 @@ def head() -> Question:
 
 
 @checked
-def twin(twin_id: str, *, at: int | None = None) -> Question:
+def twin(twin_id: TwinName, *, at: int | None = None) -> Question:
     """Asks for a whole twin at height `at`, by default at the newest certified height."""
     return Question("twin", {"twin_id": twin_id, "height": at})
 
 
 @checked
-def trace(twin_id: str, *, at: int | None = None) -> Question:
+def trace(twin_id: TwinName, *, at: int | None = None) -> Question:
     """Asks for a twin and every twin downstream of it, with proof that none is left out.
 
     There may be up to 2,000. The proof discloses each whole, so the caller must be allowed to read
@@ -97,7 +98,7 @@ def trace(twin_id: str, *, at: int | None = None) -> Question:
 
 
 @checked
-def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
+def twin_property(twin_id: TwinName, key: KeyName, *, at: int | None = None) -> Question:
     """Asks for one property or relationship, or its absence; the others stay hidden.
 
     `key` is `reported/PATH`, `desired/PATH`, `relationship/NAME/TARGET`, `telemetry/SERIES` or
@@ -107,7 +108,7 @@ def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
 
 
 @checked
-def content(twin_id: str, path: str, *, at: int | None = None) -> Question:
+def content(twin_id: TwinName, path: PathName, *, at: int | None = None) -> Question:
     """Asks for a private value or a file: `reported/PATH`, `desired/PATH` or `file/NAME`.
 
     Only a reader gets this proof. It discloses the value, or the file's size, type, name and
@@ -119,19 +120,19 @@ def content(twin_id: str, path: str, *, at: int | None = None) -> Question:
 
 
 @checked
-def absent(twin_id: str, *, at: int | None = None) -> Question:
+def absent(twin_id: TwinName, *, at: int | None = None) -> Question:
     """Asks for proof that a twin does not exist."""
     return Question("absent", {"twin_id": twin_id, "height": at})
 
 
 @checked
-def history(twin_id: str, *, at: int | None = None) -> Question:
+def history(twin_id: TwinName, *, at: int | None = None) -> Question:
     """Asks for the whole twin and every update it has had. This is no product passport."""
     return Question("history", {"twin_id": twin_id, "height": at})
 
 
 @checked
-def silence(twin_id: str, after: int, until: int | None = None) -> Question:
+def silence(twin_id: TwinName, after: int, until: int | None = None) -> Question:
     """Asks for proof that a twin had no update after height `after`, up to height `until`."""
     fields = {"twin_id": twin_id, "from_height": after, "to_height": until}
     return Question("silence", fields)
@@ -144,7 +145,7 @@ def transaction(transaction_id: bytes) -> Question:
 
 
 @checked
-def readable_twin(twin_id: str, *, at: int | None = None) -> Question:
+def readable_twin(twin_id: TwinName, *, at: int | None = None) -> Question:
     """Asks for a whole twin, or else for the readable part of it, as a claim of kind parts."""
     return Question("twin", {"twin_id": twin_id, "height": at, "readable": True})
 
@@ -162,7 +163,9 @@ def state(keys: Iterable[bytes], *, at: int | None = None) -> Question:
 
 
 @checked
-def totals(twin_id: str, series: str, start: Time, end: Time, *, hourly: bool = False) -> Question:
+def totals(
+    twin_id: TwinName, series: PathName, start: Time, end: Time, *, hourly: bool = False
+) -> Question:
     """Asks for the totals of a series from one full hour until before another.
 
     With `hourly` the proof shows each hour, at most 1,000, and samples can be checked against it.
@@ -181,7 +184,7 @@ def models(model_ids: Iterable[str]) -> Question:
 
 
 @checked
-def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Question:
+def parts(wanted: Mapping[TwinName, Iterable[KeyName]], *, at: int | None = None) -> Question:
     """Asks for twins' records by id, each with the properties and relationships at some keys.
 
     The answer omits whatever does not exist or may not be read.
@@ -193,7 +196,7 @@ def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Ques
 
 
 @checked
-def updates(twin_id: str, *, after_version: int = 0, page_size: Count = 100) -> Question:
+def updates(twin_id: TwinName, *, after_version: int = 0, page_size: Count = 100) -> Question:
     """Asks for the readable transactions behind a twin's updates, as many as fit."""
     fields = {"twin_id": twin_id, "after_version": after_version, "page_size": page_size}
     return Question("updates", fields)

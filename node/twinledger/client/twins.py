@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 from twinledger.arguments.checking import checked_methods, unchecked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
+from twinledger.arguments.names import LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client import commands, operations
 from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.connection.session import Session
@@ -31,6 +32,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
@@ -61,12 +63,12 @@ class Twins:
 
     async def create(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         changes: Iterable[Change] = (),
         *,
         model: str = "",
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,  # noqa: A002 - named like the change
+        desired: Mapping[PathName, Value] | None = None,
         observed_at: Time | None = None,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
@@ -93,13 +95,13 @@ class Twins:
 
     async def update(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         changes: Iterable[Change] = (),
         *,
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
-        delete: Iterable[str] = (),
-        increment: Mapping[str, float | Decimal] | None = None,
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,  # noqa: A002 - named like the change
+        delete: Iterable[PathName] = (),
+        increment: Mapping[PathName, float | Decimal] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
         readers: Iterable[str] | None = None,
@@ -134,9 +136,9 @@ class Twins:
 
     async def relate(
         self,
-        source_id: str,
-        name: str,
-        target_id: str,
+        source_id: TwinName,
+        name: LinkName,
+        target_id: TwinName,
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
@@ -150,9 +152,9 @@ class Twins:
 
     async def unrelate(
         self,
-        source_id: str,
-        name: str,
-        target_id: str,
+        source_id: TwinName,
+        name: LinkName,
+        target_id: TwinName,
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
@@ -166,9 +168,9 @@ class Twins:
 
     async def retire(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
-        successor: str = "",
+        successor: TwinName = "",
         expected_version: int | None = None,
         observed_at: Time | None = None,
         timeout_seconds: Seconds | None = None,
@@ -181,8 +183,8 @@ class Twins:
 
     async def record(
         self,
-        twin_id: str,
-        samples: Mapping[str, Pairs],
+        twin_id: TwinName,
+        samples: Mapping[PathName, Pairs],
         *,
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -219,13 +221,13 @@ class Twins:
 
     async def migrate(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         model: str,
         changes: Iterable[Change] = (),
         *,
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
-        delete: Iterable[str] = (),
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,  # noqa: A002 - named like the change
+        delete: Iterable[PathName] = (),
+        desired: Mapping[PathName, Value] | None = None,
         unrelate: Iterable[str] = (),
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
@@ -250,7 +252,10 @@ class Twins:
             twin_id=twin_id,
             model=model,
             changes=update.update_twin.changes,
-            unrelate=[each.partition("/")[::2] for each in unrelate],
+            unrelate=[
+                (escape_relationship(name), escape_twin_id(target))
+                for name, _, target in (each.partition("/") for each in unrelate)
+            ],
             authors=authors,
             timeout_seconds=timeout_seconds,
         )
@@ -258,8 +263,8 @@ class Twins:
 
     async def command(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         value: Value = None,
         *,
         within_seconds: FiniteSeconds = 30,
@@ -288,7 +293,7 @@ class Twins:
             return CommandOutcome(CommandStatus.SENT, number)
         return await self.outcome(twin_id, number)
 
-    async def outcome(self, twin_id: str, number: int) -> CommandOutcome:
+    async def outcome(self, twin_id: TwinName, number: int) -> CommandOutcome:
         """Waits until a request is answered, has failed or has expired; each is proven.
 
         Only a block proves that the deadline has passed. If the ledger is idle then, this submits
@@ -300,7 +305,7 @@ class Twins:
         """
         return await commands.outcome(self._session, self._sender, self._reads, twin_id, number)
 
-    def commands(self, twin_id: str, *, follow: bool = True) -> AsyncGenerator[Command, None]:
+    def commands(self, twin_id: TwinName, *, follow: bool = True) -> AsyncGenerator[Command, None]:
         """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
 
         Each is proven, and so is that none is missing. If this identity may read only a part of
@@ -329,8 +334,8 @@ class Twins:
 
     async def raise_event(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         value: Value = None,
         *,
         timeout_seconds: Seconds | None = None,
@@ -341,7 +346,7 @@ class Twins:
 
     async def get(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
         at: Moment | None = None,
         device_time: bool = False,
@@ -375,7 +380,7 @@ class Twins:
 
     async def diff(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         before: Moment,
         after: Moment | None = None,
         *,
@@ -401,12 +406,12 @@ class Twins:
     def list(
         self,
         *,
-        prefix: str = "",
+        prefix: TwinPrefix = "",
         owner: str = "",
         model: str = "",
         subtypes: bool = False,
         only_active: bool = False,
-        after: str = "",
+        after: TwinName = "",
     ) -> AsyncGenerator[Twin, None]:
         """Yields twins in the order of their ids, each as `get` returns it.
 
@@ -423,12 +428,12 @@ class Twins:
     def summaries(
         self,
         *,
-        prefix: str = "",
+        prefix: TwinPrefix = "",
         owner: str = "",
         model: str = "",
         subtypes: bool = False,
         only_active: bool = False,
-        after: str = "",
+        after: TwinName = "",
     ) -> AsyncGenerator[TwinSummary, None]:
         """Yields the twins that `list` does, but without properties and relationships.
 
@@ -437,7 +442,9 @@ class Twins:
         request = twin_requests.listing(prefix, owner, model, only_active, after)
         return Listing(self._session, self._reads, request, subtypes=subtypes).summaries()
 
-    def history(self, twin_id: str, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate, None]:
+    def history(
+        self, twin_id: TwinName, *, after_version: int = 0
+    ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
 
         Each update is proven, and so is that none is missing. An update that this identity may not
@@ -450,7 +457,11 @@ class Twins:
         return self._opener.updates(updates, is_endless=False)
 
     async def samples(
-        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
     ) -> Samples:
         """Returns the samples of a series from one time until before another, in recorded order.
 
@@ -467,8 +478,8 @@ class Twins:
 
     async def totals(
         self,
-        twin_id: str,
-        series: str,
+        twin_id: TwinName,
+        series: PathName,
         start: Time,
         end: Time,
         *,
@@ -488,7 +499,7 @@ class Twins:
         return totals
 
     async def hourly_totals(
-        self, twin_id: str, series: str, start: Time, end: Time
+        self, twin_id: TwinName, series: PathName, start: Time, end: Time
     ) -> AsyncGenerator[Totals, None]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
@@ -503,8 +514,8 @@ class Twins:
 
     async def calendar_totals(
         self,
-        twin_id: str,
-        series: str,
+        twin_id: TwinName,
+        series: PathName,
         start: date | Timestamp | Microseconds,
         end: date | Timestamp | Microseconds,
         *,
@@ -536,11 +547,11 @@ class Twins:
 
     async def trace(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         direction: Direction = Direction.DOWNSTREAM,
         *,
         max_depth: Count = 10,
-        names: Iterable[str] = (),
+        names: Iterable[LinkName] = (),
         max_twins: Count = MAX_TWINS,
         timeout_seconds: Seconds | None = None,
     ) -> Trace:

@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.escapes import with_own_names
+from twinledger.ledger.untrusted import legible_quote, printable
 
 PROBLEMS_MAX: Final = 200
 """How many open problems have a subject of their own. Further ones share one for each code."""
@@ -42,8 +43,10 @@ class Problem:
 
     def __str__(self) -> str:
         if self.ended:
-            return f"{self.subject}: {self.code} has ended (count: {self.count:,})."
-        return f"{self.subject}: {self.code}: {self.message} Next: {self.next_step}"
+            text = f"{self.subject}: {self.code} has ended (count: {self.count:,})."
+        else:
+            text = f"{self.subject}: {self.code}: {self.message} Next: {self.next_step}"
+        return with_own_names(text, legible_quote)
 
 
 def log_problem(problem: Problem) -> None:

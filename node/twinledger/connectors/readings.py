@@ -13,6 +13,7 @@ from twinledger.client.wire import from_message, to_message
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.untrusted import excerpt
 
@@ -153,5 +154,5 @@ def _row(kind: Kind, twin: str, name: str, time_us: int, value: object, unit: st
     raw = encode(value)
     if len(raw) > VALUE_BYTES_MAX:
         raise LedgerError(Code.TOO_LARGE, f"a value of {len(raw):,} of {VALUE_BYTES_MAX:,} bytes")
-    name = names.path(name, PATH_DEPTH_MAX)
-    return Row(str(kind), names.twin_id(twin), name, time_us, raw, unit=unit)
+    name = names.path(escape_path(name), PATH_DEPTH_MAX)
+    return Row(str(kind), escape_twin_id(twin), name, time_us, raw, unit=unit)

@@ -10,12 +10,15 @@ character, and unassigned ones are refused, so every version gives the same resu
 
 import re
 import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import excerpt, printable
 
+MARKER: Final = "_."
+"""Begins each escape in an id or a path. Real names hardly ever have it."""
 _LEAD: Final = "x"
 """Stands before an escape at the beginning, where a grammar wants a letter."""
 _SHORT: Final = str.maketrans("0123456789ABCDEF", "ghijklmnopqrstuv")
@@ -27,6 +30,9 @@ _TYPED_LENGTH_MAX: Final = 4096
 
 _PATH: Final = re.compile(r"[A-Za-z0-9_.-]{1,64}(?:/[A-Za-z0-9_.-]{1,64})*")
 _TYPED_SEGMENT: Final = re.compile(r"(?:^|/)((?:\([^()]*\)|\[[^\[\]]*\]| / |\\/|[^/])*)")
+_REQUEST_NUMBER: Final = re.compile(r"(?=/#[0-9]+$)")
+_PATH_TOPS: Final = ("reported", "desired", "telemetry", "event", "file")
+_WORD: Final = re.compile(r"`[^`]*`|twinledger .*|([A-Za-z0-9_.:-]+)")
 
 
 class _Grammar:
@@ -39,8 +45,9 @@ class _Grammar:
         self._code, self._marker, self._length_max = code, marker, length_max
         mark = re.escape(marker)
         forbidden = rf"[^{others}]|(?<=_){re.escape(marker[1])}"
-        at_start = rf"^[^{first}]|^{_LEAD}(?=[^{others}])|" if first else ""
-        self._forbidden = re.compile(rf"([^\x00-\xff]+)|{at_start}{forbidden}")
+        # Also in a segment, which needs no lead: a text then has one reading, whatever it names.
+        at_start = rf"^[^{first or others}]|^{_LEAD}(?=[^{others}])"
+        self._forbidden = re.compile(rf"([^\x00-\xff]+)|{at_start}|{forbidden}")
         self._escape = re.compile(
             rf"{mark}(?:([0-9A-F]{{2}})|u([0-9A-F]{{4}}(?:[0-9A-F]{{4}}|[g-v]{{2}})*)_)"
         )
@@ -115,9 +122,14 @@ def _gives(escape: Callable[[str], str], name: str, text: str) -> bool:
 
 
 _TWIN: Final = _Grammar(
-    Code.BAD_TWIN_ID, r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}", "A-Za-z0-9", "A-Za-z0-9._:-", "_.", 128
+    Code.BAD_TWIN_ID,
+    r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}",
+    "A-Za-z0-9",
+    "A-Za-z0-9._:-",
+    MARKER,
+    128,
 )
-_SEGMENT: Final = _Grammar(Code.BAD_PATH, r"[A-Za-z0-9_.-]{1,64}", "", "A-Za-z0-9_.-", "_.", 64)
+_SEGMENT: Final = _Grammar(Code.BAD_PATH, r"[A-Za-z0-9_.-]{1,64}", "", "A-Za-z0-9_.-", MARKER, 64)
 _RELATIONSHIP: Final = _Grammar(
     Code.BAD_RELATIONSHIP,
     r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?",
@@ -139,6 +151,13 @@ def escape_prefix(prefix: str) -> str:
         detail = f"no id begins with {excerpt(prefix)}; a prefix has no wildcards"
         raise LedgerError(Code.BAD_TWIN_ID, detail)
     return prefix and _TWIN.escape(prefix, is_prefix=True)
+
+
+def watched_id(name: str) -> TwinId:
+    """Escapes the name of a twin that need not exist yet, where a wildcard would match nothing."""
+    if "*" in name:
+        raise LedgerError(Code.BAD_TWIN_ID, f"{excerpt(name)}; a watch has no wildcards")
+    return TwinId(escape_twin_id(name))
 
 
 def escape_segment(name: str) -> str:
@@ -166,6 +185,29 @@ def escape_relationship(name: str) -> str:
     return _RELATIONSHIP.escape(name)
 
 
+def escape_key(key: str) -> str:
+    """Returns the key of a part of a twin, such as ``reported/PATH``, with its names escaped.
+
+    A key that is malformed or has a wildcard stays as it is, for the ledger to refuse. An access
+    rule on ``reported/*`` must not pass for one on a property of that name.
+    """
+    top, _, rest = key.partition("/")
+    if not rest or "*" in rest:
+        return key
+    with suppress_codes(Code.BAD_TWIN_ID, Code.BAD_PATH, Code.BAD_RELATIONSHIP):
+        if top in _PATH_TOPS:
+            return f"{top}/{escape_path(rest)}"
+        if top == "command":
+            name, *number = _REQUEST_NUMBER.split(rest)
+            return "".join([f"{top}/{escape_path(name)}", *number])
+        if top == "relationship":
+            name, slash, target = rest.partition("/")
+            return f"{top}/{escape_relationship(name)}{slash}{target and escape_twin_id(target)}"
+        if top == "content" and not rest.startswith(top):
+            return f"{top}/{escape_key(rest)}"
+    return key
+
+
 def twin_name(twin_id: str) -> str:
     """Returns the name that an id stands for. Any other text is returned as it is."""
     return _TWIN.name(twin_id)
@@ -178,7 +220,7 @@ def segment_name(segment: str) -> str:
 
 def path_name(path: str) -> str:
     """Returns the name that `escape_path` turns into this path, or else the text as it is."""
-    if "_." not in path:
+    if MARKER not in path:
         return path
     segments = []
     for segment in path.split("/"):
@@ -192,3 +234,38 @@ def path_name(path: str) -> str:
 def relationship_name(name: str) -> str:
     """Returns the name that the ledger's form of a relationship's name stands for."""
     return _RELATIONSHIP.name(name)
+
+
+def with_own_names(text: str, show: Callable[[str], str] = printable) -> str:
+    """Returns a text for people, with each escaped id and segment replaced by ``show(name)``.
+
+    Commands stay as they are, in backticks or at the end of a line: a name in one could run when it
+    is pasted. So do relationships, because their marker is ordinary in ids.
+    """
+
+    def own(word: re.Match[str]) -> str:
+        whole = word[1] or ""
+        for escaped in (whole.rstrip(".:"), whole):  # the sentence may end here
+            for name in (twin_name(escaped), path_name(escaped)):
+                if name != escaped:
+                    return show(name) + whole.removeprefix(escaped)
+        return word[0]
+
+    return _WORD.sub(own, text) if MARKER in text else text
+
+
+def name_entry(twin_id: str, key: str = "name") -> dict[str, str]:
+    """Returns the entry that a twin's own name adds to a JSON object; none if it is the id."""
+    name = twin_name(twin_id)
+    return {} if name == twin_id else {key: name}
+
+
+def names_entry(
+    paths: Iterable[str], relationships: Iterable[tuple[str, str]]
+) -> dict[str, dict[str, str]]:
+    """Returns the JSON entry with the own names of a twin's parts and of the twins beside it."""
+    names = {path: path_name(path) for path in paths}
+    for name, other_id in relationships:
+        names |= {name: relationship_name(name), other_id: twin_name(other_id)}
+    names = {escaped: name for escaped, name in names.items() if name != escaped}
+    return {"names": names} if names else {}

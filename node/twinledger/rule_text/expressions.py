@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.names import SEGMENT
 from twinledger.ledger.values import to_wire
 from twinledger.rule_text import literals
@@ -154,7 +155,9 @@ class _Builder:
             root, inner = root.children
             fields.append(inner)
         segments = [name_of(each) for each in reversed(fields)]
-        if root.data == "name" and all(map(SEGMENT.fullmatch, segments)):
+        # Further down, any other name is the key of a map.
+        skipped = root.data == "name" and root.children[0] in SECTIONS
+        if root.data == "name" and all(map(SEGMENT.fullmatch, segments[skipped:])):
             first = root.children[0]
             if first in SECTIONS or not (first in RESERVED or name_of(first) in scope):
                 self._read(message, first, segments)
@@ -205,11 +208,14 @@ def twin_path(first: Branch, segments: Sequence[str]) -> str:
 
 def path_of(segments: Sequence[str], offset: int) -> str:
     """Returns names joined into a path, or raises TextError."""
-    for segment in segments:
-        if not SEGMENT.fullmatch(segment):
-            advice = "write at most 64 letters, digits, _ . and -"
-            raise TextError(offset, f"{cite(segment)} cannot be a name in a twin; {advice}")
-    return "/".join(segments)
+    try:
+        path = "/".join(map(escape_path, segments))
+    except LedgerError as error:
+        raise TextError(offset, f"this cannot be a name in a twin: {error.detail}") from None
+    if path.count("/") >= len(segments):
+        name = next(each for each in segments if "/" in escape_path(each))
+        raise TextError(offset, f"{cite(name)} cannot be a name in a twin; write . in place of /")
+    return path
 
 
 def _check_call(name: Branch, count: int, *, as_method: bool) -> None:

@@ -6,6 +6,7 @@ from typing import Final
 
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_relationship, watched_id
 from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
 from twinledger.rule_text.expressions import (
     Positions,
@@ -98,7 +99,7 @@ def ledger_words(error: LedgerError) -> str:
 def _fill_scope(definition: RuleDefinition, kind: Branch, subject: Branch) -> None:
     with _as_ledger_checks(subject.start_pos):
         if kind == "twin":
-            definition.twin_id = names.twin_id(name_of(subject))
+            definition.twin_id = watched_id(name_of(subject))
         else:
             definition.model = names.model(name_of(subject))
     if not (definition.twin_id or definition.model):
@@ -178,4 +179,4 @@ def _relationship(tree: Branch | None) -> str:
     if tree is None:
         return ""
     with _as_ledger_checks(tree.meta.start_pos):
-        return names.relationship(".".join(map(name_of, tree.children)))
+        return escape_relationship(".".join(map(name_of, tree.children)))

@@ -29,9 +29,9 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
-from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.escapes import escape_segment
 from twinledger.ledger.json_form import record_to_json
 
 
@@ -101,7 +101,7 @@ def _public_name(source: Path, name: str | None) -> str:
     if name is not None:
         return name
     try:
-        return names.path(source.name, 1)
+        return escape_segment(source.name)
     except LedgerError as error:
         message = f"{source.name!r} cannot be a name in a twin, so choose one with --name"
         raise click.UsageError(f"{message}. {error.next_step}") from error

@@ -9,20 +9,23 @@ from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import print_sentence
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.escapes import escape_path
 
 _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
     "and is asked to destroy its copies, but nobody can force it."
 )
 _LOOK_SECONDS: Final = 10.0
-_NAME = click.argument("name")
+_NAME = click.argument("name", callback=escaping(escape_path))
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
@@ -92,7 +95,7 @@ twinledger twin erase patient-3 --all --yes --devnet D
 """,
 )
 @twin_argument
-@click.argument("name", default="")
+@click.argument("name", default="", callback=escaping(escape_path))
 @click.option("--all", "everything", is_flag=True, help="Erase all of the twin's, without a NAME.")
 @click.option("--yes", is_flag=True, help="Do not ask first.")
 @dry_run_option
@@ -158,10 +161,10 @@ def _unerasable_warnings(twin: Twin, name: str) -> list[str]:
 
 def _confirm(twin_id: str, contents: list[Content]) -> None:
     """Lists what will be erased and asks; raises unless the answer is yes."""
-    click.echo(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
+    print_sentence(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
     for each in contents:
         holders = ", ".join(each.present_holders)
-        click.echo(f"  {content_name(each.path)}, held by {holders}", err=True)
+        print_sentence(f"  {content_name(each.path)}, held by {holders}", err=True)
     click.echo("Erase them? [y/N] ", err=True, nl=False)
     answer = sys.stdin.readline()
     if not answer:

@@ -10,7 +10,14 @@ from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_table,
+    spinner,
+    time_text,
+    wants_json,
+)
 from twinledger.client import ContentStatus, HolderState, HolderStatus, Ledger
 
 _STATES: Final = {
@@ -72,7 +79,7 @@ def status(twin_id: str, name: str, wait: bool, seconds: int, connection: Connec
     if wants_json():
         print_json({"twin": twin_id, "settled": settled, "contents": statuses})
     elif not statuses:
-        click.echo(f"{twin_id} has no private properties or files that this identity may see.")
+        print_sentence(f"{twin_id} has no private properties or files that this identity may see.")
     else:
         _print_statuses(statuses)
     # Waiting ends for a member that has left, but its silence is no confirmation.

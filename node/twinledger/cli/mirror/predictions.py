@@ -7,6 +7,7 @@ import click
 
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
@@ -17,6 +18,7 @@ from twinledger.cli.shell.output import (
     print_warnings,
     wants_json,
 )
+from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import Scorecard
@@ -45,12 +47,15 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     with mirror_reader(connection, files) as mirror:
         answer = mirror.ask(queries.predictors, twin_id)
     print_answer(
-        answer, "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
+        answer,
+        with_own_names(
+            "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
+        ),
     )
 
 
 @prediction.command(example="twinledger prediction score tank-1.level --devnet D")
-@click.argument("predictor")
+@click.argument("predictor", callback=escaping(escape_twin_id))
 @click.option(
     "--limit",
     type=click.IntRange(1, queries.PREDICTIONS_MAX),
@@ -83,7 +88,10 @@ def _sources(card: Scorecard) -> list[tuple[str, str]]:
     newest, target = card.predictions[0], card.target
     checks = Counter(each.input_check for each in card.predictions)
     return [
-        (target.kind.value, f"{target.series} of {target.twin_id}, by {card.owner}"),
+        (
+            target.kind.value,
+            with_own_names(f"{target.series} of {target.twin_id}, by {card.owner}"),
+        ),
         ("predictions", f"{len(card.predictions):,}, the newest in block {newest.height}"),
         ("model", f"{printable(newest.model.name)}, {newest.model.sha256.hex()}"),
         *([("assumes", printable(newest.assumptions))] if newest.assumptions else []),

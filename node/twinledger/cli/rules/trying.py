@@ -10,11 +10,13 @@ from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import exit_with_problems
 from twinledger.cli.shell import arguments
+from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client.rules import read_rule_file
+from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.reading.rules import RuleInput
@@ -66,7 +68,13 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     metavar="TIME",
     help="End before this time, by the same clock.",
 )
-@click.option("--twin", "twin_id", metavar="TWIN", help="Only this one of the model's twins.")
+@click.option(
+    "--twin",
+    "twin_id",
+    metavar="TWIN",
+    callback=escaping(escape_twin_id),
+    help="Only this one of the model's twins.",
+)
 @click.option(
     "--each-sample",
     is_flag=True,
@@ -109,7 +117,8 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
 def _print(trial: Trial) -> None:
     click.echo(trial.text.rstrip() + "\n")
     for outcome in trial.outcomes:
-        cause = f"{phrases.moment(outcome.time_us)}, {outcome.twin_id} (block {outcome.height})"
+        twin = with_own_names(outcome.twin_id)
+        cause = f"{phrases.moment(outcome.time_us)}, {twin} (block {outcome.height})"
         click.echo(f"{cause}: {_HEADLINES[outcome.verdict]}")
         for line in (*map(_input_text, outcome.inputs), *outcome.sentences):
             click.echo(f"  {printable(line)}")

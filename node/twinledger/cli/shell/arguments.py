@@ -2,8 +2,8 @@
 
 import json
 import re
-from collections.abc import Collection, Iterable
-from typing import Final
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Final
 
 import click
 
@@ -12,9 +12,49 @@ from twinledger.client.wire import PropertyValue
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.limits import SECOND_US, UNITS_US
 
 _DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
+_ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")
+"""Looks like PATH=VALUE. A reference designation such as =A1+B2=C3 does not, nor does a URL."""
+
+
+def escaping(escape: Callable[[str], str]) -> Callable[[click.Context, click.Parameter, Any], Any]:
+    """Returns a click callback that turns own names into the ledger's form.
+
+    A command then compares them rightly with what it reads, such as the paths that are private.
+    """
+
+    def convert(ctx: click.Context, parameter: click.Parameter, typed: Any) -> Any:
+        if isinstance(typed, tuple):
+            return tuple(convert(ctx, parameter, each) for each in typed)
+        return typed and escape(typed)
+
+    return convert
+
+
+def unless_assignment(escape: Callable[[str], str], name: str) -> str:
+    """Escapes a new name, unless it is more likely that it was left out before a PATH=VALUE."""
+    if _ASSIGNMENT.match(name):
+        raise click.BadParameter(
+            f"{name!r} looks like PATH=VALUE. If it is the name, write it as {escape(name)}"
+        )
+    return escape(name)
+
+
+def escape_assignment(text: str) -> str:
+    """Escapes the path in `PATH=VALUE`."""
+    path, equals, value = text.partition("=")
+    if not equals or not path:
+        return text
+    escaped = escape_path(path)
+    if path.endswith(tuple("+*:<>!")) or path.startswith("desired:"):
+        raise click.BadParameter(
+            f"{text!r} is not PATH=VALUE; see --increment and --desired. If {path!r} is the name,"
+            f" write it as {escaped}"
+        )
+    return f"{escaped}={value}"
 
 
 def value_of(text: str) -> PropertyValue:

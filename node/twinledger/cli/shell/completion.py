@@ -6,10 +6,12 @@ from typing import Final
 
 import click
 
+from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Target, find_target
 from twinledger.client import connect
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.ledger import names
+from twinledger.ledger.escapes import escape_twin_id
 
 _IDS_MAX: Final = 200
 _WAITING_SECONDS: Final = 2.0
@@ -39,4 +41,6 @@ async def _twin_ids(target: Target, prefix: str) -> list[str]:
     return ids
 
 
-twin_argument = click.argument("twin_id", metavar="TWIN", shell_complete=complete_twin_id)
+twin_argument = click.argument(
+    "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), shell_complete=complete_twin_id
+)

@@ -4,9 +4,16 @@ from collections.abc import Sequence
 
 import click
 
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.cli.shell.rendering import event_lines, print_differences
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
+from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 
@@ -39,7 +46,7 @@ def print_result(
             click.echo(line)
         click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
         for note in notes:
-            click.echo(note)
+            print_sentence(note)
         print_warnings(warnings)
 
 
@@ -58,7 +65,7 @@ def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
         click.echo(line)
     for twin_id, differences in simulation.differences.items():
         if differences:
-            click.echo(f"\n{printable(twin_id)}")
+            click.echo(f"\n{printable(twin_name(twin_id))}")
             print_differences(differences, full=False)
     height = simulation.receipt.height - 1
     click.echo(f"\nNothing was changed. This is one node's unproven answer at block {height}.")

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import click
 
 from twinledger.cli.shell.advice import completed, forget_option
-from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.output import print_sentence, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -19,7 +19,7 @@ def report(error: LedgerError) -> None:
         click.echo(json.dumps(error_json(error)), err=True)
     else:
         text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"
-        click.echo(completed(text), err=True)
+        print_sentence(completed(text), err=True)
 
 
 def error_json(error: LedgerError) -> dict[str, str]:

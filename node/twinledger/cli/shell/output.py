@@ -1,7 +1,7 @@
 """Prints the output of commands: JSON for programs, plain lines and tables for people."""
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, Final
 
@@ -9,14 +9,21 @@ import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.client.connection.warning import redirected
+from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.untrusted import legible_quote, printable
 from twinledger.proofs.checking import rendering
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"
 _WARNINGS: Final = "twinledger.cli.warnings"
 _WARNINGS_MAX: Final = 1000
+_OWN_NAMES: Final[dict[str, Callable[[str], str]]] = {
+    **dict.fromkeys(("TWIN", "SUCCESSOR", "TARGET", "PART", "BECAUSE"), with_own_names),
+    **dict.fromkeys(("PROPERTY", "SERIES", "COMMAND", "FILE", "NAME"), path_name),
+    "RELATIONSHIP": relationship_name,
+}
+"""The columns and fields that hold names, which people see as they typed them."""
 
 
 def use_json() -> None:
@@ -49,10 +56,22 @@ def print_json_line(content: Any) -> None:
 
 def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
     """Prints one name and its value per line."""
-    rows = [(name, "-" if value is None else str(value)) for name, value in fields]
+    rows = [
+        (name, "-" if value is None else _field_text(name, str(value))) for name, value in fields
+    ]
     width = max(len(name) for name, _ in rows)
     for name, value in rows:
         click.echo(f"{name:<{width}}  {value}")
+
+
+def _field_text(name: str, text: str) -> str:
+    own = _OWN_NAMES.get(name.upper())
+    return text if own is None or own(text) == text else printable(own(text))
+
+
+def print_sentence(text: str, *, err: bool = False) -> None:
+    """Prints a text with own names in quotes, where they cannot pass for this program's words."""
+    click.echo(with_own_names(text, legible_quote), err=err)
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
@@ -65,7 +84,14 @@ def table_text(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
 
     A cell wider than `COLUMN_WIDTH_MAX` is printed whole, and shifts only the rest of its own row.
     """
-    cells = [["-" if cell is None else printable(str(cell)) for cell in row] for row in rows]
+    forms = [_OWN_NAMES.get(column, str) for column in columns]
+    cells = [
+        [
+            "-" if cell is None else printable(own(str(cell)))
+            for own, cell in zip(forms, row, strict=True)
+        ]
+        for row in rows
+    ]
     table = [list(columns), *cells]
     widths = [
         max(len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX)
@@ -117,7 +143,7 @@ def sdk_warnings_printed() -> Iterator[None]:
 def print_warnings(warnings: Iterable[str]) -> None:
     """Prints warnings on standard error."""
     for warning in warnings:
-        click.echo(f"Warning: {warning}", err=True)
+        print_sentence(f"Warning: {warning}", err=True)
 
 
 def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:

@@ -16,8 +16,10 @@ from twinledger.client import (
     TransactionReceipt,
 )
 from twinledger.ledger import json_form
-from twinledger.ledger.untrusted import printable, shortened
+from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
+from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.phrases import without_escapes
 from twinledger.v1 import access_pb2
 
 _SUMMARY_LENGTH_MAX: Final = 300
@@ -37,7 +39,8 @@ def outcome_text(outcome: str, code: str | None) -> str:
 
 def event_lines(receipt: TransactionReceipt) -> list[str]:
     """Returns a line for each event; the effects of a rule are indented below its firing."""
-    lines = [printable(f"  {each}" if each.effect else str(each)) for each in receipt.events]
+    texts = (f"  {each}" if each.effect else str(each) for each in receipt.events)
+    lines = [with_own_names(printable(each), legible_quote) for each in texts]
     for firing in receipt.firings:
         if firing.code:
             reason = f"{firing.code}: {firing.detail}" if firing.detail else firing.code
@@ -92,14 +95,17 @@ def _operation_text(operation: Operation, full: bool) -> str:
     if fields["operation"] is None:
         return "(not disclosed)"
     if fields["operation"] not in _TERSE:
-        return describe(operation, done=False)
-    related = [fields[name] for name in ("name", "target", "successor") if name in fields]
+        return without_escapes(describe(operation, done=False))
+    related = [relationship_name(fields["name"])] if "name" in fields else []
+    related += [twin_name(fields[name]) for name in ("target", "successor") if name in fields]
     changes = [_change_text(change, full) for change in fields.get("changes", [])]
     return " ".join([fields["operation"], *related, *changes])
 
 
 def _change_text(change: dict[str, Any], full: bool) -> str:
-    path = ("desired:" if change.get("section") == "desired" else "") + change.get("path", "")
+    path = ("desired:" if change.get("section") == "desired" else "") + path_name(
+        change.get("path", "")
+    )
     if "set" in change:
         return f"{path}={_json_text(change['set'], full)}"
     if "increment" in change:

@@ -14,6 +14,7 @@ from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import (
     print_json_line,
+    print_sentence,
     print_warnings,
     wants_json,
     warnings_json,
@@ -167,4 +168,4 @@ class Report:
 def print_failure(line: Line, error: LedgerError) -> None:
     """Prints the error of one line, for people."""
     text = f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}"
-    click.echo(text, err=True)
+    print_sentence(text, err=True)

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from typing import Final
@@ -20,6 +21,8 @@ from twinledger.v1.operation_pb2 import UpdateTwin
 
 _GROUP: Final = 32
 """How many twins are looked up at once."""
+_LINKS_MAX: Final = 200_000
+"""How many of a file's relationships are remembered."""
 
 
 class Screening:
@@ -74,17 +77,51 @@ class Screening:
             LedgerError: A line is invalid, or would disclose a private value. The error names it.
         """
         start, limits = file.tell(), session_of(self._ledger).limits
+        links = _Links(limits)
         try:
             async for group in groups_of(file, _GROUP):
                 await self.look_up(line.operations for line in group)
                 for line in group:
                     with errors_in_line(line.number):
                         _check_form(line.operations, limits)
+                        links.add(line.operations)
                     await self.check(line.operations, line.number)
         except LedgerError as error:
             error.detail = f"{error.detail.rstrip('.')}. Nothing was sent".removeprefix(". ")
             raise
         file.seek(start)
+
+
+class _Links:
+    """The relationships that a file adds. Those that the ledger has already are not counted."""
+
+    def __init__(self, limits: Limits) -> None:
+        self._most = limits.max_relationships
+        self._added: set[tuple[str, str, str]] = set()
+        self._counts = Counter[tuple[str, str]]()
+
+    def add(self, transaction: Sequence[Operation]) -> None:
+        """Raises TOO_MANY_RELATIONSHIPS if the file alone gives a twin more than it may have."""
+        for each in transaction:
+            message = each.relate if each.HasField("relate") else each.unrelate
+            link = message.source_id, message.name, message.target_id
+            ends = ("from", message.source_id), ("to", message.target_id)
+            if each.HasField("unrelate") and link in self._added:
+                self._added.remove(link)
+                self._counts.subtract(ends)
+            elif each.HasField("relate") and link not in self._added and self._has_room():
+                self._added.add(link)
+                self._counts.update(ends)
+                for end in ends:
+                    if self._counts[end] > self._most:
+                        detail = (
+                            f"the file has more than {self._most:,} {' '.join(end)}; the members"
+                            " can raise max_relationships by a vote"
+                        )
+                        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, detail)
+
+    def _has_room(self) -> bool:
+        return max(len(self._added), len(self._counts)) < _LINKS_MAX
 
 
 def _check_form(transaction: Sequence[Operation], limits: Limits) -> None:

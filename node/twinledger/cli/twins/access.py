@@ -5,12 +5,18 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
-from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
@@ -22,6 +28,7 @@ from twinledger.client import (
     SignOff,
     operations,
 )
+from twinledger.ledger.escapes import escape_key, with_own_names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.proofs.wording.phrases import listing
 
@@ -73,7 +80,7 @@ def list_rules(twin_id: str, connection: Connection) -> None:
     if wants_json():
         print_json(policy)
         return
-    click.echo(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
+    print_sentence(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
     for line in (*map(_rule_text, policy.rules), *map(_sign_off_text, policy.sign_offs)):
         click.echo(f"  {line}")
     if policy.partial:
@@ -90,7 +97,7 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 )
 @click.argument("about", metavar="IDENTITY")
 @twin_argument
-@click.argument("path", default="")
+@click.argument("path", default="", callback=escaping(escape_key))
 @connection_options
 def explain(about: str, twin_id: str, path: str, connection: Connection) -> None:
     """Shows what an identity may do at a path of a twin, and which rule decides it.
@@ -109,7 +116,9 @@ def explain(about: str, twin_id: str, path: str, connection: Connection) -> None
         question = {"identity": about, "twin": twin_id, "path": path}
         print_json(question | record_to_json(explanation, decisions=decisions))
         return
-    click.echo(f"{about}, of {path or 'the whole'} of {twin_id}, at height {explanation.height}")
+    print_sentence(
+        f"{about}, of {path or 'the whole'} of {twin_id}, at height {explanation.height}"
+    )
     rows = [
         (_permission_text(each.permission), "yes" if each.allowed else "no", reason(each))
         for each in explanation.decisions
@@ -277,7 +286,7 @@ def _sign_off_text(demand: SignOff) -> str:
 
 def _scope_text(entry: Rule | SignOff) -> str:
     """Returns the permissions, path and expiry: `read and write the whole twin until ...`."""
-    part = f"at and below {entry.path}" if entry.path else "the whole twin"
+    part = f"at and below {with_own_names(entry.path)}" if entry.path else "the whole twin"
     expiry = "" if entry.expires_at_us is None else f" until {time_text(entry.expires_at_us)}"
     return f"{_permission_text(entry.permissions)} {part}{expiry}"
 

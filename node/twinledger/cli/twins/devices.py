@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.shell.arguments import seconds_of, value_of
+from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment, value_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
@@ -16,6 +16,7 @@ from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
     print_json,
     print_json_line,
+    print_sentence,
     print_table,
     time_text,
     wants_json,
@@ -33,8 +34,10 @@ from twinledger.client import (
     Twin,
     operations,
 )
+from twinledger.ledger.escapes import escape_path, path_name
+from twinledger.ledger.untrusted import printable
 
-_NAME = click.argument("name")
+_NAME = click.argument("name", callback=escaping(partial(unless_assignment, escape_path)))
 
 
 @exampled_command(
@@ -88,7 +91,7 @@ def send_command(
             twin_id, name, value, within_seconds=within, device=device, wait=False
         )
         if not wants_json():
-            click.echo(f"Sent {name} to {twin_id} as request {sent.number}.")
+            print_sentence(f"Sent {name} to {twin_id} as request {sent.number}.")
         return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
 
     typed = {"twin_id": twin_id, "name": name, "request": request}
@@ -146,13 +149,14 @@ def list_commands(twin_id: str, follow: bool, full: bool, connection: Connection
         return count
 
     if not connection.run(work) and not wants_json():
-        click.echo(f"No request to {twin_id} waits for an answer of this identity.")
+        print_sentence(f"No request to {twin_id} waits for an answer of this identity.")
 
 
 def _request_text(request: Command, full: bool) -> str:
     value = "" if request.value is None else f" {value_text(request.value, full=full)}"
     due = f"answer before {time_text(request.deadline_us)}"
-    return f"request {request.number}  {request.name}{value}  from {request.sender}  {due}"
+    name = printable(path_name(request.name))
+    return f"request {request.number}  {name}{value}  from {request.sender}  {due}"
 
 
 @exampled_command(

@@ -26,6 +26,7 @@ def twin() -> None:
 
     A twin has an id (TWIN), such as pump-7, and properties, each written PATH=VALUE: flow=12.5 or
     motor/speed=1450. Reported properties say how the thing is, desired ones how it should be.
+    Ids and paths may be the plant's own names, in quotes: 'AHU 1/2' 'Motor current=4.2'.
 
     A VALUE is read as JSON, or else as text: 13 is an int, 13.0 a double, true a bool, on is text.
     Bytes are {"$bytes": "base64"}, times {"$time_us": microseconds since 1970}.

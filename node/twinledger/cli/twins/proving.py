@@ -12,6 +12,7 @@ from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
 from twinledger.client import Code, Ledger, LedgerError, Proof, Timestamp, TrustedHead, proofs
 from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.escapes import escape_key, escape_path
 from twinledger.ledger.names import Section
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.state_kinds import TABLE
@@ -107,7 +108,7 @@ async def _prove_property(
 ) -> Proof:
     """Proves a key of a twin; or, if no public value is there, the private value at that path."""
     prefixes = tuple(prefix.decode() for prefix in TABLE.by_leaf_prefix)
-    key = path if path.startswith(prefixes) else f"reported/{path}"
+    key = escape_key(path) if path.startswith(prefixes) else f"reported/{escape_path(path)}"
 
     async def is_private() -> bool:
         if key.partition("/")[0] not in tuple(Section):

@@ -16,6 +16,7 @@ from twinledger.cli.shell.output import (
     print_fields,
     print_json,
     print_json_line,
+    print_sentence,
     print_table,
     print_warnings,
     time_text,
@@ -36,7 +37,9 @@ from twinledger.client import (
     TwinUpdate,
 )
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.escapes import name_entry, path_name
 from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
 at_option = click.option(
@@ -119,7 +122,7 @@ def diff(
         return
     states = (result.before, result.after)
     if not device_time:  # by the devices' time a state is not that of one version
-        click.echo("{} from {} to {}".format(twin_id, *map(_state_text, states)))
+        print_sentence("{} from {} to {}".format(twin_id, *map(_state_text, states)))
     opened = [each for state in states if state for each in state.opened]
     print_differences(result.differences, full=full, opened=opened)
     _note_partial(*states)
@@ -147,6 +150,7 @@ def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool
     print_fields(
         [
             ("twin", twin.id),
+            *([("id", twin.id)] if twin.name != twin.id else []),
             ("model", twin.model or None),
             ("owner", twin.owner),
             ("version", twin.version),
@@ -224,7 +228,7 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 
 
 @exampled_command("list", example="twinledger twin list --prefix pump- --devnet D")
-@click.option("--prefix", default="", help="Only ids with this prefix.")
+@click.option("--prefix", default="", help="Only twins whose names begin with this.")
 @click.option("--owner", default="", help="Only twins of this member.")
 @click.option("--model", default="", help="Only twins of this model, by its whole id (dtmi:...).")
 @click.option(
@@ -246,7 +250,10 @@ def list_twins(
     if wants_json():
         print_json(
             {
-                "twins": [record_to_json(twin, without=("height",)) for twin in twins],
+                "twins": [
+                    record_to_json(twin, without=("height",), **name_entry(twin.id))
+                    for twin in twins
+                ],
                 **warnings_json([]),
             }
         )
@@ -298,7 +305,7 @@ def _row(update: TwinUpdate, full: bool) -> tuple[Any, ...]:
 
 def _summary(update: TwinUpdate, full: bool) -> str:
     if (opened := update.opened) and not opened.reference.is_file:
-        path = opened.path.replace("/", ":", 1).removeprefix("reported:")
+        path = printable(path_name(opened.path)).replace("/", ":", 1).removeprefix("reported:")
         mark = "" if opened.error else " (private)"
         return f"update {path}={private_value_text(opened, full=full)}{mark}"
     partly = update.withheld and update.kind
@@ -341,7 +348,8 @@ def trace(
         return
     for twin in result.twins:
         model = f"  ({twin.model})" if twin.model else ""
-        click.echo("  " * twin.depth + twin.id + model + ("  retired" if twin.retired else ""))
+        name = printable(twin.name)
+        click.echo("  " * twin.depth + name + model + ("  retired" if twin.retired else ""))
     if result.truncated:
         click.echo(
             "... and maybe more: beyond --depth or 1,000 twins, or not certified yet", err=True
@@ -355,7 +363,7 @@ twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 """,
 )
 @click.argument("twin_ids", nargs=-1, metavar="[TWIN]...", shell_complete=complete_twin_id)
-@click.option("--prefix", default="", help="Only ids with this prefix.")
+@click.option("--prefix", default="", help="Only twins whose names begin with this.")
 @click.option(
     "--after",
     metavar="HEIGHT:INDEX",
@@ -397,4 +405,5 @@ def _print_update(update: TwinUpdate, full: bool) -> None:
         return
     authors = ",".join(update.origin.authors)
     summary = _summary(update, full)
-    click.echo(f"{update.cursor}  {update.twin_id}  v{update.version}  {authors}  {summary}")
+    name = printable(update.twin_name)
+    click.echo(f"{update.cursor}  {name}  v{update.version}  {authors}  {summary}")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
@@ -14,6 +14,7 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
+    print_sentence,
     print_table,
     wants_json,
     warnings_json,
@@ -30,6 +31,7 @@ from twinledger.client.local_time import (
 )
 from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.twins.totals import hour_text
 
@@ -57,7 +59,7 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
 """,
 )
 @twin_argument
-@click.argument("series")
+@click.argument("series", callback=escaping(escape_path))
 @click.option(
     "--from",
     "from_us",
@@ -164,8 +166,8 @@ def _figures(row: Totals) -> tuple[object, ...]:
 async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
     """Says where the samples lie, if a range has none. The SDK warns of a wrong name."""
     for each in (await ledger.twins.get(twin_id)).series:
-        if each.name == series:
+        if each.name == escape_path(series):
             first, last = hour_text(each.earliest_us), hour_text(each.latest_us)
-            click.echo(
+            print_sentence(
                 f"The samples of {series} lie in the hours from {first} to {last}.", err=True
             )

@@ -11,7 +11,14 @@ import click
 from twinledger.cli.content.arguments import holder_options, private_arguments, require_public
 from twinledger.cli.content.rendering import reader_lines
 from twinledger.cli.content.warnings import put_warnings
-from twinledger.cli.shell.arguments import amounts, assignments, time_of
+from twinledger.cli.shell.arguments import (
+    amounts,
+    assignments,
+    escape_assignment,
+    escaping,
+    time_of,
+    unless_assignment,
+)
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
@@ -36,6 +43,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -43,10 +51,19 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
 _COPIES_ALONE: Final = "--copies is for private values; name their readers with --for"
-_VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
+_ESCAPED = escaping(escape_assignment)
+_DELETE = click.option(
+    "--delete",
+    multiple=True,
+    callback=escaping(escape_path),
+    metavar="PATH",
+    help="Delete a reported property.",
+)
+_VALUES = click.argument("values", nargs=-1, callback=_ESCAPED, metavar="[PATH=VALUE]...")
 _DESIRED = click.option(
     "--desired",
     multiple=True,
+    callback=_ESCAPED,
     metavar="PATH=VALUE",
     help="A value that the thing should have, such as a set point.",
 )
@@ -121,7 +138,11 @@ twinledger twin create patient-3 vitals/pulse=72 --for member:maintenance
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
-@click.argument("twin_id", metavar="TWIN")
+@click.argument(
+    "twin_id",
+    metavar="TWIN",
+    callback=escaping(functools.partial(unless_assignment, escape_twin_id)),
+)
 @_VALUES
 @click.option(
     "--model",
@@ -155,7 +176,9 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     if typed["readers"]:
         connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
     else:
-        print_result(connection.run(send), [])
+        twin_id = typed["twin_id"]
+        notes = [] if twin_name(twin_id) == twin_id else [f"Its id in the ledger is `{twin_id}`."]
+        print_result(connection.run(send), [], notes=notes)
 
 
 def _creation(typed: Mapping[str, Any]) -> Operation:
@@ -204,10 +227,11 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 @twin_argument
 @_VALUES
 @_DESIRED
-@click.option("--delete", multiple=True, metavar="PATH", help="Delete a reported property.")
+@_DELETE
 @click.option(
     "--increment",
     multiple=True,
+    callback=_ESCAPED,
     metavar="PATH=AMOUNT",
     help="Add to a number; an absent property counts as 0.",
 )
@@ -348,7 +372,7 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --un
 @click.argument("model")
 @_VALUES
 @_DESIRED
-@click.option("--delete", multiple=True, metavar="PATH", help="Delete a reported property.")
+@_DELETE
 @click.option("--delete-desired", multiple=True, metavar="PATH", help="Delete a desired property.")
 @click.option("--unrelate", multiple=True, metavar="NAME/TARGET", help="Remove a relationship.")
 @dry_run_option

@@ -5,6 +5,7 @@ thread may call. Iterators block in `next`.
 """
 # ruff: noqa: A002
 
+import os
 from collections.abc import (
     Callable,
     Iterable,
@@ -16,17 +17,21 @@ from contextlib import AbstractContextManager
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, Self
+from typing import Annotated, Any, Self
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
+from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.content.contents import Contents
+from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
+from twinledger.client.importing.imports import Imports
+from twinledger.client.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.models import AddedModels, Document, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
@@ -87,14 +92,16 @@ class SyncBatcher:
     def __exit__(self, *exception: object) -> None:
         self._thread.run(self._async.__aexit__(*exception))
 
-    def add(self, twin_id: str, series: str, value: Value, at: Time | None = None) -> None:
+    def add(
+        self, twin_id: TwinName, series: PathName, value: Value, at: Time | None = None
+    ) -> None:
         """Adds one sample, by default dated now; waits while the buffer is full.
 
         See `Batcher.add`.
         """
         self._thread.run(self._async.add(twin_id, series, value, at))
 
-    def record(self, twin_id: str, samples: Mapping[str, Pairs]) -> None:
+    def record(self, twin_id: TwinName, samples: Mapping[PathName, Pairs]) -> None:
         """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`.
 
         See `Batcher.record`.
@@ -118,12 +125,12 @@ class SyncTwins:
 
     def create(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         changes: Iterable[Change] = (),
         *,
         model: str = "",
-        set: Mapping[str, Value] | None = None,
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         observed_at: Time | None = None,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
@@ -149,13 +156,13 @@ class SyncTwins:
 
     def update(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         changes: Iterable[Change] = (),
         *,
-        set: Mapping[str, Value] | None = None,
-        delete: Iterable[str] = (),
-        increment: Mapping[str, float | Decimal] | None = None,
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,
+        delete: Iterable[PathName] = (),
+        increment: Mapping[PathName, float | Decimal] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
         readers: Iterable[str] | None = None,
@@ -184,9 +191,9 @@ class SyncTwins:
 
     def relate(
         self,
-        source_id: str,
-        name: str,
-        target_id: str,
+        source_id: TwinName,
+        name: LinkName,
+        target_id: TwinName,
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
@@ -209,9 +216,9 @@ class SyncTwins:
 
     def unrelate(
         self,
-        source_id: str,
-        name: str,
-        target_id: str,
+        source_id: TwinName,
+        name: LinkName,
+        target_id: TwinName,
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
@@ -234,9 +241,9 @@ class SyncTwins:
 
     def retire(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
-        successor: str = "",
+        successor: TwinName = "",
         expected_version: int | None = None,
         observed_at: Time | None = None,
         timeout_seconds: Seconds | None = None,
@@ -257,8 +264,8 @@ class SyncTwins:
 
     def record(
         self,
-        twin_id: str,
-        samples: Mapping[str, Pairs],
+        twin_id: TwinName,
+        samples: Mapping[PathName, Pairs],
         *,
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -295,13 +302,13 @@ class SyncTwins:
 
     def migrate(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         model: str,
         changes: Iterable[Change] = (),
         *,
-        set: Mapping[str, Value] | None = None,
-        delete: Iterable[str] = (),
-        desired: Mapping[str, Value] | None = None,
+        set: Mapping[PathName, Value] | None = None,
+        delete: Iterable[PathName] = (),
+        desired: Mapping[PathName, Value] | None = None,
         unrelate: Iterable[str] = (),
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
@@ -328,8 +335,8 @@ class SyncTwins:
 
     def command(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         value: Value = None,
         *,
         within_seconds: FiniteSeconds = 30,
@@ -355,14 +362,14 @@ class SyncTwins:
             )
         )
 
-    def outcome(self, twin_id: str, number: int) -> CommandOutcome:
+    def outcome(self, twin_id: TwinName, number: int) -> CommandOutcome:
         """Waits until a request is answered, has failed or has expired; each is proven.
 
         See `Twins.outcome`.
         """
         return self._thread.run(self._async.outcome(twin_id, number))
 
-    def commands(self, twin_id: str, *, follow: bool = True) -> Iterator[Command]:
+    def commands(self, twin_id: TwinName, *, follow: bool = True) -> Iterator[Command]:
         """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
 
         See `Twins.commands`.
@@ -387,8 +394,8 @@ class SyncTwins:
 
     def raise_event(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         value: Value = None,
         *,
         timeout_seconds: Seconds | None = None,
@@ -403,7 +410,7 @@ class SyncTwins:
 
     def get(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
         at: Moment | None = None,
         device_time: bool = False,
@@ -421,7 +428,7 @@ class SyncTwins:
 
     def diff(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         before: Moment,
         after: Moment | None = None,
         *,
@@ -441,12 +448,12 @@ class SyncTwins:
     def list(
         self,
         *,
-        prefix: str = "",
+        prefix: TwinPrefix = "",
         owner: str = "",
         model: str = "",
         subtypes: bool = False,
         only_active: bool = False,
-        after: str = "",
+        after: TwinName = "",
     ) -> Iterator[Twin]:
         """Yields twins in the order of their ids, each as `get` returns it.
 
@@ -466,12 +473,12 @@ class SyncTwins:
     def summaries(
         self,
         *,
-        prefix: str = "",
+        prefix: TwinPrefix = "",
         owner: str = "",
         model: str = "",
         subtypes: bool = False,
         only_active: bool = False,
-        after: str = "",
+        after: TwinName = "",
     ) -> Iterator[TwinSummary]:
         """Yields the twins that `list` does, but without properties and relationships.
 
@@ -488,7 +495,7 @@ class SyncTwins:
             )
         )
 
-    def history(self, twin_id: str, *, after_version: int = 0) -> Iterator[TwinUpdate]:
+    def history(self, twin_id: TwinName, *, after_version: int = 0) -> Iterator[TwinUpdate]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
 
         See `Twins.history`.
@@ -496,7 +503,11 @@ class SyncTwins:
         return self._thread.iterate(self._async.history(twin_id, after_version=after_version))
 
     def samples(
-        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
     ) -> Samples:
         """Returns the samples of a series from one time until before another, in recorded order.
 
@@ -506,8 +517,8 @@ class SyncTwins:
 
     def totals(
         self,
-        twin_id: str,
-        series: str,
+        twin_id: TwinName,
+        series: PathName,
         start: Time,
         end: Time,
         *,
@@ -521,7 +532,9 @@ class SyncTwins:
             self._async.totals(twin_id, series, start, end, timeout_seconds=timeout_seconds)
         )
 
-    def hourly_totals(self, twin_id: str, series: str, start: Time, end: Time) -> Iterator[Totals]:
+    def hourly_totals(
+        self, twin_id: TwinName, series: PathName, start: Time, end: Time
+    ) -> Iterator[Totals]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
         See `Twins.hourly_totals`.
@@ -530,8 +543,8 @@ class SyncTwins:
 
     def calendar_totals(
         self,
-        twin_id: str,
-        series: str,
+        twin_id: TwinName,
+        series: PathName,
         start: date | Timestamp | Microseconds,
         end: date | Timestamp | Microseconds,
         *,
@@ -548,11 +561,11 @@ class SyncTwins:
 
     def trace(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         direction: Direction = Direction.DOWNSTREAM,
         *,
         max_depth: Count = 10,
-        names: Iterable[str] = (),
+        names: Iterable[LinkName] = (),
         max_twins: Count = MAX_TWINS,
         timeout_seconds: Seconds | None = None,
     ) -> Trace:
@@ -581,10 +594,10 @@ class SyncContents:
 
     def set(
         self,
-        twin_id: str,
-        set: Mapping[str, Value] | None = None,
+        twin_id: TwinName,
+        set: Mapping[PathName, Value] | None = None,
         *,
-        desired: Mapping[str, Value] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         readers: Iterable[str] = (),
         copies: Count = 0,
         expected_version: int | None = None,
@@ -610,10 +623,10 @@ class SyncContents:
 
     def stage(
         self,
-        twin_id: str,
-        set: Mapping[str, Value] | None = None,
+        twin_id: TwinName,
+        set: Mapping[PathName, Value] | None = None,
         *,
-        desired: Mapping[str, Value] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         readers: Iterable[str] = (),
         copies: Count = 0,
         expected_version: int | None = None,
@@ -641,8 +654,8 @@ class SyncContents:
 
     def get(
         self,
-        twin_id: str,
-        path: str,
+        twin_id: TwinName,
+        path: PathName,
         *,
         section: Section = Section.REPORTED,
         timeout_seconds: Seconds | None = None,
@@ -657,10 +670,10 @@ class SyncContents:
 
     def attach(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         source: Path | str | bytes,
         *,
-        name: str = "",
+        name: PathName = "",
         media_type: str = "",
         readers: Iterable[str] = (),
         copies: Count = 0,
@@ -692,10 +705,10 @@ class SyncContents:
 
     def stage_file(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         source: Path | str | bytes,
         *,
-        name: str = "",
+        name: PathName = "",
         media_type: str = "",
         readers: Iterable[str] = (),
         copies: Count = 0,
@@ -727,7 +740,9 @@ class SyncContents:
             )
         )
 
-    def files(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> list[OpenedContent]:
+    def files(
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
+    ) -> list[OpenedContent]:
         """Returns a twin's files that are not erased. One that cannot be read has an `error`.
 
         See `Contents.files`.
@@ -736,8 +751,8 @@ class SyncContents:
 
     def fetch(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         destination: Path | str,
         *,
         number: int = 0,
@@ -760,7 +775,12 @@ class SyncContents:
         )
 
     def stream(
-        self, twin_id: str, name: str, *, number: int = 0, timeout_seconds: Seconds | None = None
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        *,
+        number: int = 0,
+        timeout_seconds: Seconds | None = None,
     ) -> Iterator[bytes]:
         """Yields a file in verified chunks of 1 MiB. Otherwise it is as `fetch`.
 
@@ -796,8 +816,8 @@ class SyncContents:
 
     def find(
         self,
-        twin_id: str,
-        name: str = "",
+        twin_id: TwinName,
+        name: PathName = "",
         *,
         allow_uncertified: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -812,7 +832,9 @@ class SyncContents:
             )
         )
 
-    def private_paths(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> list[str]:
+    def private_paths(
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
+    ) -> list[str]:
         """Returns the paths of the private properties that this identity can see just now.
 
         See `Contents.private_paths`.
@@ -821,8 +843,8 @@ class SyncContents:
 
     def share(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         readers: Iterable[str],
         *,
         authors: Sequence[Identity] = (),
@@ -846,8 +868,8 @@ class SyncContents:
 
     def unshare(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         readers: Iterable[str],
         *,
         authors: Sequence[Identity] = (),
@@ -871,8 +893,8 @@ class SyncContents:
 
     def erase(
         self,
-        twin_id: str,
-        name: str = "",
+        twin_id: TwinName,
+        name: PathName = "",
         *,
         everything: bool = False,
         authors: Sequence[Identity] = (),
@@ -895,7 +917,7 @@ class SyncContents:
         )
 
     def status(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
     ) -> list[ContentStatus]:
         """Returns, for each path, what its holders state that they hold and have destroyed.
 
@@ -904,7 +926,7 @@ class SyncContents:
         return self._thread.run(self._async.status(twin_id, name, timeout_seconds=timeout_seconds))
 
     def wait(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
     ) -> list[ContentStatus]:
         """Returns the `status` once all of it is `settled`, or as it is when the time is up.
 
@@ -953,6 +975,17 @@ class SyncModels:
         See `Models.resolve`.
         """
         return self._thread.run(self._async.resolve(model_id, timeout_seconds=timeout_seconds))
+
+    def export(
+        self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
+    ) -> list[dict[str, Any]]:
+        """Returns models as DTDL interfaces that `add` registers as the same models.
+
+        See `Models.export`.
+        """
+        return self._thread.run(
+            self._async.export(*model_ids, prefix=prefix, timeout_seconds=timeout_seconds)
+        )
 
     def list(self, *, prefix: str = "") -> Iterator[ModelRecord]:
         """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
@@ -1065,7 +1098,11 @@ class SyncPredictions:
         self._thread = thread
 
     def read(
-        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
     ) -> InputSamples:
         """Returns the numbers among `twins.samples`, ordered by time, and all of one height.
 
@@ -1075,9 +1112,9 @@ class SyncPredictions:
 
     def forecast(
         self,
-        predictor: str,
-        twin_id: str,
-        series: str,
+        predictor: TwinName,
+        twin_id: TwinName,
+        series: PathName,
         points: Pairs,
         *,
         model: ModelHash,
@@ -1106,15 +1143,15 @@ class SyncPredictions:
 
     def anomaly(
         self,
-        predictor: str,
-        twin_id: str,
-        series: str,
+        predictor: TwinName,
+        twin_id: TwinName,
+        series: PathName,
         scores: Pairs,
         *,
         model: ModelHash,
         inputs: Iterable[PredictionInput],
         threshold: float,
-        events: str,
+        events: PathName,
         horizon_seconds: FiniteSeconds,
         assumptions: str = "",
         timeout_seconds: Seconds | None = None,
@@ -1214,6 +1251,68 @@ class SyncIdentities:
         return self._thread.iterate(self._async.list(member=member, after=after))
 
 
+class SyncImports:
+    """`Imports`, blocking."""
+
+    def __init__(self, wrapped: Imports, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def plan(
+        self,
+        *sources: Any,
+        mapping: str | os.PathLike[str] | None = None,
+        on_conflict: str = "stop",
+        skip_refused: bool = False,
+        create_missing: bool = False,
+        progress: ProgressCallback | None = None,
+        timeout_seconds: Seconds | None = None,
+        **options: Any,
+    ) -> ImportPlan:
+        """Reads all the data and compares it with the ledger. It writes nothing.
+
+        See `Imports.plan`.
+        """
+        return self._thread.run(
+            self._async.plan(
+                *sources,
+                mapping=mapping,
+                on_conflict=on_conflict,
+                skip_refused=skip_refused,
+                create_missing=create_missing,
+                progress=progress,
+                timeout_seconds=timeout_seconds,
+                **options,
+            )
+        )
+
+    def run(
+        self,
+        plan: ImportPlan,
+        *,
+        progress: ProgressCallback | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> ImportResult:
+        """Records what is new in a plan. After any interruption, plan and run again.
+
+        See `Imports.run`.
+        """
+        return self._thread.run(
+            self._async.run(plan, progress=progress, timeout_seconds=timeout_seconds)
+        )
+
+    def load(
+        self, *sources: Any, timeout_seconds: Seconds | None = None, **options: Any
+    ) -> ImportResult:
+        """Calls `plan` and `run`. Whatever the plan leaves out or warns of is a `LedgerWarning`.
+
+        See `Imports.load`.
+        """
+        return self._thread.run(
+            self._async.load(*sources, timeout_seconds=timeout_seconds, **options)
+        )
+
+
 class SyncAccessControl:
     """`AccessControl`, blocking."""
 
@@ -1223,11 +1322,11 @@ class SyncAccessControl:
 
     def grant(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -1252,11 +1351,11 @@ class SyncAccessControl:
 
     def revoke(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -1281,10 +1380,10 @@ class SyncAccessControl:
 
     def drop(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         subject: str,
         *,
-        path: str = "",
+        path: KeyName = "",
         effect: Effect = Effect.GRANT,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -1308,12 +1407,12 @@ class SyncAccessControl:
 
     def sign_off(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         required: Count,
         parties: Sequence[str],
         permissions: Iterable[Permission],
         *,
-        path: str = "",
+        path: KeyName = "",
         expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
@@ -1339,9 +1438,9 @@ class SyncAccessControl:
 
     def lift(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         *,
-        path: str = "",
+        path: KeyName = "",
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -1362,7 +1461,7 @@ class SyncAccessControl:
 
     def transfer(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         new_owner: str,
         *,
         expected_version: int | None = None,
@@ -1383,7 +1482,7 @@ class SyncAccessControl:
             )
         )
 
-    def policy(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
+    def policy(self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
         """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         See `AccessControl.policy`.
@@ -1392,8 +1491,8 @@ class SyncAccessControl:
 
     def explain(
         self,
-        twin_id: str,
-        path: str = "",
+        twin_id: TwinName,
+        path: KeyName = "",
         *,
         identity: str = "",
         timeout_seconds: Seconds | None = None,
@@ -1482,6 +1581,7 @@ class SyncLedger:
         self.rules: SyncRuleRegistry = SyncRuleRegistry(wrapped.rules, thread)
         self.predictions: SyncPredictions = SyncPredictions(wrapped.predictions, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
+        self.imports: SyncImports = SyncImports(wrapped.imports, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 
     @property
@@ -1690,13 +1790,40 @@ class SyncLedger:
         return self._thread.run(self._async.catch_up())
 
     def watch(
-        self, *twin_ids: str, prefix: str = "", after: Cursor | None = None
+        self, *twin_ids: str, prefix: TwinPrefix = "", after: Cursor | None = None
     ) -> Iterator[TwinUpdate]:
         """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
         See `Ledger.watch`.
         """
         return self._thread.iterate(self._async.watch(*twin_ids, prefix=prefix, after=after))
+
+    def export(
+        self,
+        path: Path | str,
+        *,
+        format: str = "",
+        prefix: TwinPrefix = "",
+        samples: bool = False,
+        history: bool = False,
+        force: bool = False,
+        progress: ExportProgress | None = None,
+    ) -> Export:
+        """Writes the ledger at one certified height to a file, as far as this identity may read it.
+
+        See `Ledger.export`.
+        """
+        return self._thread.run(
+            self._async.export(
+                path,
+                format=format,
+                prefix=prefix,
+                samples=samples,
+                history=history,
+                force=force,
+                progress=progress,
+            )
+        )
 
     def consortium(
         self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None

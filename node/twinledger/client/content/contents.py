@@ -8,6 +8,7 @@ from typing import Final
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
+from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.content.fetching import Download
@@ -62,10 +63,10 @@ class Contents:
 
     async def set(
         self,
-        twin_id: str,
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - as in `twins.update`
+        twin_id: TwinName,
+        set: Mapping[PathName, Value] | None = None,  # noqa: A002 - as in `twins.update`
         *,
-        desired: Mapping[str, Value] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         readers: Iterable[str] = (),
         copies: Count = 0,
         expected_version: int | None = None,
@@ -104,10 +105,10 @@ class Contents:
 
     async def stage(
         self,
-        twin_id: str,
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - as in `twins.update`
+        twin_id: TwinName,
+        set: Mapping[PathName, Value] | None = None,  # noqa: A002 - as in `twins.update`
         *,
-        desired: Mapping[str, Value] | None = None,
+        desired: Mapping[PathName, Value] | None = None,
         readers: Iterable[str] = (),
         copies: Count = 0,
         expected_version: int | None = None,
@@ -127,8 +128,8 @@ class Contents:
 
     async def get(
         self,
-        twin_id: str,
-        path: str,
+        twin_id: TwinName,
+        path: PathName,
         *,
         section: Section = Section.REPORTED,
         timeout_seconds: Seconds | None = None,
@@ -147,10 +148,10 @@ class Contents:
 
     async def attach(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         source: Path | str | bytes,
         *,
-        name: str = "",
+        name: PathName = "",
         media_type: str = "",
         readers: Iterable[str] = (),
         copies: Count = 0,
@@ -174,10 +175,10 @@ class Contents:
 
     async def stage_file(
         self,
-        twin_id: str,
+        twin_id: TwinName,
         source: Path | str | bytes,
         *,
-        name: str = "",
+        name: PathName = "",
         media_type: str = "",
         readers: Iterable[str] = (),
         copies: Count = 0,
@@ -195,7 +196,7 @@ class Contents:
             return (await self._stager.stage(twin_id, [file], terms))[0]
 
     async def files(
-        self, twin_id: str, *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
     ) -> list[OpenedContent]:
         """Returns a twin's files that are not erased. One that cannot be read has an `error`."""
         twin = await self._twin(twin_id, timeout_seconds)
@@ -204,8 +205,8 @@ class Contents:
 
     async def fetch(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         destination: Path | str,
         *,
         number: int = 0,
@@ -223,7 +224,12 @@ class Contents:
         return opened
 
     async def stream(
-        self, twin_id: str, name: str, *, number: int = 0, timeout_seconds: Seconds | None = None
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        *,
+        number: int = 0,
+        timeout_seconds: Seconds | None = None,
     ) -> AsyncGenerator[bytes, None]:
         """Yields a file in verified chunks of 1 MiB. Otherwise it is as `fetch`."""
         version = await self._version(twin_id, f"{FILE}/{name}", number, timeout_seconds)
@@ -254,8 +260,8 @@ class Contents:
 
     async def find(
         self,
-        twin_id: str,
-        name: str = "",
+        twin_id: TwinName,
+        name: PathName = "",
         *,
         allow_uncertified: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -269,7 +275,7 @@ class Contents:
         return records_named(await read(twin_id, timeout_seconds), name)
 
     async def private_paths(
-        self, twin_id: str, *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
     ) -> list[str]:
         """Returns the paths of the private properties that this identity can see just now.
 
@@ -291,8 +297,8 @@ class Contents:
 
     async def share(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         readers: Iterable[str],
         *,
         authors: Sequence[Identity] = (),
@@ -317,8 +323,8 @@ class Contents:
 
     async def unshare(
         self,
-        twin_id: str,
-        name: str,
+        twin_id: TwinName,
+        name: PathName,
         readers: Iterable[str],
         *,
         authors: Sequence[Identity] = (),
@@ -340,8 +346,8 @@ class Contents:
 
     async def erase(
         self,
-        twin_id: str,
-        name: str = "",
+        twin_id: TwinName,
+        name: PathName = "",
         *,
         everything: bool = False,
         authors: Sequence[Identity] = (),
@@ -366,7 +372,7 @@ class Contents:
                 return result
 
     async def status(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
     ) -> list[ContentStatus]:
         """Returns, for each path, what its holders state that they hold and have destroyed.
 
@@ -386,7 +392,7 @@ class Contents:
         return [await each.run(self._opener.holders, timeout_seconds) for each in inquiries]
 
     async def wait(
-        self, twin_id: str, name: str = "", *, timeout_seconds: Seconds | None = None
+        self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
     ) -> list[ContentStatus]:
         """Returns the `status` once all of it is `settled`, or as it is when the time is up."""
         patience, pause = Patience(self._session, timeout_seconds), _POLL_SECONDS_MIN

@@ -54,6 +54,7 @@ from twinledger.ledger.content.reference import (
     is_file,
 )
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_segment
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
@@ -188,7 +189,7 @@ def file_source(source: Path | str | bytes, name: str, media_type: str) -> Itera
     original = "" if isinstance(source, bytes) else Path(source).name
     if not (name or original):
         raise LedgerError(Code.BAD_REQUEST, "a file that is given as bytes needs a name")
-    path = content_path(f"{FILE}/{name or original}")
+    path = content_path(f"{FILE}/{name or escape_segment(original)}")
     guessed, compression = mimetypes.guess_type(f"/{original or name}")
     media_type = media_type or ("" if compression else guessed or "")
     if isinstance(source, bytes):

@@ -2,14 +2,15 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PropertyValue, batch_values, from_message
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_path, name_entry, names_entry, twin_name
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import (
     IdentityName,
@@ -25,6 +26,26 @@ from twinledger.twins.content.records import Content, Holder
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.v1 import operation_pb2, twin_service_pb2
+
+Item = TypeVar("Item")
+
+
+class ByPath(dict[str, Item]):
+    """A dict whose keys are paths in the ledger's form. A look-up also takes their own names."""
+
+    def __missing__(self, name: str) -> Item:
+        if name not in self:
+            raise KeyError(name)
+        return self[escape_path(name)]
+
+    def __contains__(self, name: object) -> bool:
+        with suppress_codes(Code.BAD_PATH):
+            name = escape_path(name) if isinstance(name, str) else name
+        return super().__contains__(name)
+
+    def get(self, name: str, default: Any = None) -> Any:  # type: ignore[override]
+        """Returns the item at a path or name, or else the default."""
+        return self[name] if name in self else default  # noqa: SIM401 - this is `get`
 
 
 def origin_from_message(message: twin_service_pb2.Origin) -> Origin:
@@ -139,6 +160,15 @@ class TwinSummary:
     if not TYPE_CHECKING:  # type checkers would accept every attribute
         __getattr__ = _explain_missing
 
+    @property
+    def name(self) -> str:
+        """Its own name, such as `AHU 1/2`. That is its id, unless the id is an escape."""
+        return twin_name(self.id)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with `name` if that is not its id."""
+        return record_to_json(self, **name_entry(self.id))
+
     def with_content(
         self,
         properties: Iterable[Property],
@@ -213,12 +243,17 @@ class Twin(TwinSummary):
         """Returns its JSON form, which also has the values by path."""
         reported = {path: value_to_json(value) for path, value in self.reported.items()}
         desired = {path: value_to_json(value) for path, value in self.desired.items()}
-        return record_to_json(self, reported=reported, desired=desired)
+        names = names_entry(
+            [*reported, *desired, *(each.name for each in self.series)],
+            [(each.name, each.target_id) for each in self.relationships],
+        )
+        own = name_entry(self.id)
+        return record_to_json(self, reported=reported, desired=desired, **own, **names)
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
-        values: dict[str, PropertyValue] = {
-            each.path: each.value for each in self.properties if each.section is section
-        }
+        values = ByPath[PropertyValue](
+            (each.path, each.value) for each in self.properties if each.section is section
+        )
         for each in self.opened:
             top, _, path = each.path.partition("/")
             if each.has_value and top == section:
@@ -299,6 +334,15 @@ class TwinUpdate:
     opened: OpenedContent | None = None
 
     @property
+    def twin_name(self) -> str:
+        """The twin's own name."""
+        return twin_name(self.twin_id)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with `twin_name` if that is not the twin's id."""
+        return record_to_json(self, **name_entry(self.twin_id, "twin_name"))
+
+    @property
     def kind(self) -> str | None:
         """The operation's name, such as `update_twin` or `relate`; None if entirely withheld."""
         return self.operation.WhichOneof("kind")
@@ -324,7 +368,7 @@ class TwinUpdate:
     def samples(self) -> dict[str, Samples]:
         """The samples that a `record` added, by series; else empty. Raises as `changes` does."""
         self._readable_kind()
-        recorded: dict[str, Samples] = {}
+        recorded = ByPath[Samples]()
         for batch in self.operation.record.batches:
             samples = recorded.setdefault(batch.series, Samples())
             samples.times_us += batch.times_us
@@ -391,6 +435,15 @@ class TracedTwin:
 
     if not TYPE_CHECKING:
         __getattr__ = _explain_missing
+
+    @property
+    def name(self) -> str:
+        """Its own name, such as `AHU 1/2`. That is its id, unless the id is an escape."""
+        return twin_name(self.id)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with `name` if that is not its id."""
+        return record_to_json(self, **name_entry(self.id))
 
 
 @dataclass(frozen=True, slots=True)

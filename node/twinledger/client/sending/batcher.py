@@ -14,6 +14,7 @@ from typing import Final, Self
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Time
+from twinledger.arguments.names import PathName, TwinName
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
@@ -73,7 +74,9 @@ class Batcher:
         finally:
             await cancel_and_wait(*filter(None, [self._task]))
 
-    async def add(self, twin_id: str, series: str, value: Value, at: Time | None = None) -> None:
+    async def add(
+        self, twin_id: TwinName, series: PathName, value: Value, at: Time | None = None
+    ) -> None:
         """Adds one sample, by default dated now; waits while the buffer is full.
 
         Raises:
@@ -91,7 +94,7 @@ class Batcher:
         samples.values.append(checked)
         await self._after_adding(1)
 
-    async def record(self, twin_id: str, samples: Mapping[str, Pairs]) -> None:
+    async def record(self, twin_id: TwinName, samples: Mapping[PathName, Pairs]) -> None:
         """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`."""
         self._require_open()
         by_series = samples_by_series(samples)

@@ -13,6 +13,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import segment_name
 from twinledger.ledger.names import Section
 from twinledger.twins import numbers
 from twinledger.twins.records import Action
@@ -101,9 +102,10 @@ def _with_field(whole: PropertyValue, path: str, change: ChangedProperty) -> Pro
     *folders, name = change.path.removeprefix(f"{path}/").split("/")
     parent = result = deepcopy(whole)
     for folder in folders:
-        parent = parent.setdefault(folder, {}) if isinstance(parent, dict) else None
+        parent = parent.setdefault(_key(parent, folder), {}) if isinstance(parent, dict) else None
     if not isinstance(parent, dict):
         raise LedgerError(Code.PATH_CONFLICT, f"{change.path} lies below a value that is no object")
+    name = _key(parent, name)
     if change.action is not Action.DELETE:
         parent[name] = _new_value(parent.get(name, 0), change)
     elif name in parent:
@@ -111,6 +113,11 @@ def _with_field(whole: PropertyValue, path: str, change: ChangedProperty) -> Pro
     else:
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} has no field {change.path}")
     return result
+
+
+def _key(parent: dict[str, PropertyValue], segment: str) -> str:
+    """Returns the key that a segment stands for. The keys within a value are not escaped."""
+    return segment if segment in parent else segment_name(segment)
 
 
 def _new_value(previous: Any, change: ChangedProperty) -> PropertyValue:

@@ -12,10 +12,11 @@ from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
 from twinledger.connectors.units import ModelUnits, converted
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, escape_twin_id
 
 _TIMEOUT_SECONDS: Final = 10.0
 _NO_TWIN: Final = "(check)"
-"""Stands for the twin in the topic of a probe. No twin can have this id."""
+"""Stands for the twin in the topic of a probe."""
 
 
 async def check(
@@ -96,6 +97,6 @@ async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:
             if await anext(twins, None) is None:
                 raise LedgerError(Code.TWIN_NOT_FOUND, f"none fits {mapping.twin}")
         return f"goes to {name} of {mapping.twin}; each twin is checked with its first reading"
-    unit = await ModelUnits().unit(ledger, mapping.twin, name)
+    unit = await ModelUnits().unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
     converted(0, mapping.unit or "", unit)
     return f"goes to {name} of {mapping.twin}" + (f", in {unit}" if unit else "")

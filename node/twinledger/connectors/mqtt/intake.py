@@ -33,6 +33,7 @@ from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_prefix, escape_twin_id
 from twinledger.ledger.untrusted import excerpt, shortened
 
 _Match = tuple[ReadingMapping, dict[str, str]]
@@ -183,7 +184,7 @@ class Intake:
             parts["twin"]
             for each in self._settings.publish
             if each.answers and (parts := each.answers.match(topic))
-            if parts["twin"].startswith(each.prefix)
+            if _has_prefix(parts["twin"], each.prefix)
         }
         self.heard.update(each.topic.filter for each, _ in mappings)
         # A local time in the hour that repeats may be read differently when it comes again.
@@ -291,13 +292,20 @@ class Intake:
 
 
 def _without_overridden(matches: list[_Match]) -> list[_Match]:
-    """Leaves out a mapping that gives no valid id, if one with a fixed twin stands in for it."""
+    """Leaves out a mapping that gives no plain id, if one with a fixed twin stands in for it."""
     fixed = {(each.series, each.property) for each, _ in matches if not names_in(each.twin)}
     return [
         (each, parts)
         for each, parts in matches
         if (each.series, each.property) not in fixed or _is_twin_id(fill(each.twin, parts))
     ]
+
+
+def _has_prefix(twin: str, prefix: str) -> bool:
+    try:
+        return escape_twin_id(twin).startswith(escape_prefix(prefix))
+    except LedgerError:
+        return twin.startswith(prefix)  # the answer is then reported as unreadable
 
 
 def _is_twin_id(text: str) -> bool:

@@ -23,6 +23,7 @@ from twinledger.connectors.mqtt.session import Limits, Session
 from twinledger.connectors.mqtt.settings import Publication, Settings
 from twinledger.connectors.mqtt.topics import Pattern, fill
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import name_entry, path_name, twin_name
 from twinledger.ledger.json_form import value_to_json
 
 _IRRELEVANT = ("record", "relate", "unrelate", "raise_event", "answer_command")
@@ -165,7 +166,7 @@ class Publisher:
         expiry_seconds: int | None = None,
     ) -> bool:
         """Returns whether the broker took a message. One that it refuses stops no other."""
-        topic, payload = fill(pattern.text, {"twin": twin_id}), json.dumps(content)
+        topic, payload = fill(pattern.text, {"twin": _level(twin_id)}), json.dumps(content)
         earlier = self._refusals.get(twin_id, {}).get(number)
         if earlier and earlier.is_held and len(payload) >= earlier.size:
             return False
@@ -213,6 +214,12 @@ class Publisher:
                 each.is_held = False
 
 
+def _level(twin_id: str) -> str:
+    """Returns a twin's own name, or its id if the name has a meaning in a topic."""
+    name = twin_name(twin_id)
+    return twin_id if name[0] == "$" or set(name) & set("/+#") else name
+
+
 def _subject(twin_id: str, *, is_state: bool) -> str:
     return f"state of {twin_id}" if is_state else f"commands of {twin_id}"
 
@@ -222,14 +229,17 @@ def _state_json(twin: Twin) -> dict[str, Any]:
     state: dict[str, Any] = {"twin": twin.id, "version": twin.version, "retired": twin.retired}
     for section in Section:
         properties = [each for each in twin.properties if each.section is section]
-        state[section.value] = {each.path: value_to_json(each.value) for each in properties}
-    return state
+        state[section.value] = {
+            path_name(each.path): value_to_json(each.value) for each in properties
+        }
+    return state | name_entry(twin.id, "twin_name")
 
 
 def _request_json(request: Command) -> dict[str, Any]:
     return {
         "twin": request.twin_id,
-        "name": request.name,
+        **name_entry(request.twin_id, "twin_name"),
+        "name": path_name(request.name),
         "number": request.number,
         "value": value_to_json(request.value),
         "sender": request.sender,

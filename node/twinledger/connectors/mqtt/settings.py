@@ -15,6 +15,8 @@ from twinledger.files.settings import Section, read_settings
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import escape_path, escape_prefix, escape_twin_id
+from twinledger.ledger.untrusted import excerpt
 
 
 def _beside_the_file(path: Path, info: ValidationInfo) -> Path:
@@ -156,9 +158,13 @@ class ReadingMapping(Section):
         example = dict.fromkeys(names_in(self.topic.text), "x")
         if missing := sorted((names_in(self.twin) | names_in(name)) - example.keys()):
             raise ValueError(f"the topic has no part {{{missing[0]}}}")
+        for template in (self.twin, name):
+            # A misspelt part must not pass for a name that has braces.
+            if {"{", "}"} & set(fill(template, example)) or template in ("+", "#"):
+                raise ValueError(f"{excerpt(template)}: write a part of the topic like {{name}}")
         try:
-            names.twin_id(fill(self.twin, example))
-            names.path(fill(name, example), MAX_DEPTH)
+            escape_twin_id(fill(self.twin, example))
+            names.path(escape_path(fill(name, example)), MAX_DEPTH)
         except LedgerError as error:
             raise ValueError(error.message) from error
         return self
@@ -177,7 +183,7 @@ class Publication(Section):
         if not (self.state or self.commands) or bool(self.commands) != bool(self.answers):
             raise ValueError("give state, or commands and answers, or all three")
         try:
-            names.twin_id_prefix(self.prefix)
+            escape_prefix(self.prefix)
         except LedgerError as error:
             raise ValueError(error.message) from error
         return self

@@ -27,8 +27,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_TWIN_ID: Entry(
         "The twin id is not allowed",
-        "Use 1 to 128 characters: letters A-Z and a-z, digits, '.', '_', ':' and '-'. Begin with"
-        " a letter or digit.",
+        "Use 1 to 128 printable characters, with no space at either end. Any but letters A-Z and"
+        " a-z, digits, '.', '_', ':' and '-' is escaped, and counts as about four (docs/names.md).",
         INVALID,
     ),
     Code.BAD_MODEL: Entry(
@@ -44,7 +44,8 @@ TWINS: dict[Code, Entry] = {
     Code.BAD_PATH: Entry(
         "The property's name (path) is not allowed",
         "Use names like flow or motor/speed. Each part between the slashes has 1 to 64"
-        " characters: letters A-Z and a-z, digits, '_', '.' and '-'.",
+        " printable characters, with no space at either end. Any but letters A-Z and a-z, digits,"
+        " '_', '.' and '-' is escaped, and counts as about four (docs/names.md).",
         INVALID,
     ),
     Code.PATH_TOO_DEEP: Entry(
@@ -105,7 +106,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_RELATIONSHIP: Entry(
         "The relationship's name is not allowed",
-        "Use 1 to 64 characters: letters A-Z and a-z, digits and '_'. Begin with a letter. The"
+        "Use 1 to 64 printable characters, with no space at either end. Any but letters A-Z and"
+        " a-z, digits and '_' is escaped, and counts as about four (docs/names.md). The"
         " relationship of a model's component is named like motor.drives.",
         INVALID,
     ),

@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Any, Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.escapes import segment_name
 from twinledger.ledger.json_form import value_to_json
 from twinledger.mirror.aas.identifiers import Json, external_reference, unique_id_short
 from twinledger.twins.models.describing import Part, plain_label
@@ -70,7 +71,7 @@ class Element:
     def named(self, name: str) -> "Element":
         """Returns it under a name of the ledger, which it displays if AAS does not allow it."""
         short = unique_id_short(name)
-        own = {} if short == name else display_name(name)
+        own = {} if short == name else display_name(segment_name(name))
         return replace(self, id_short=short, metadata=own | self.metadata)
 
     def described(self, metadata: Json) -> "Element":

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Any, Final, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_twin_id, twin_name
 from twinledger.mirror.aas import elements
 from twinledger.mirror.aas.elements import Element
 from twinledger.mirror.aas.forms import CONTAINERS, Content, Form, Located
@@ -70,7 +71,7 @@ def shell_page(
     paging = Paging.resume(view, window.cursor, ("shells", name), str, str, int)
 
     def matching(twin: ListedTwin) -> list[ListedTwin]:
-        return [twin] if name in (None, id_short(twin.id)) else []
+        return [twin] if name in (None, id_short(twin_name(twin.id))) else []
 
     if assets:
         chosen = [each for twin in _of_assets(view, shells, assets) for each in matching(twin)]
@@ -90,7 +91,7 @@ def _of_assets(view: View, shells: Shells, assets: Sequence[Json]) -> list[Liste
     if any(own.get(each["name"]) != each["value"] for each in assets):
         return []
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
-        return [_twin(view, twin_id)]
+        return [_twin(view, escape_twin_id(twin_id))]
     return []
 
 

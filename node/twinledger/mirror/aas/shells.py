@@ -14,6 +14,7 @@ from sqlalchemy import select
 
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import twin_name
 from twinledger.mirror.aas import elements
 from twinledger.mirror.aas.elements import Element
 from twinledger.mirror.aas.identifiers import (
@@ -92,8 +93,8 @@ class Shells:
         return {
             "modelType": "AssetAdministrationShell",
             "id": self.ids.of("shell", twin.id),
-            "idShort": id_short(twin.id),
-            **elements.display_name(twin.id),
+            "idShort": id_short(twin_name(twin.id)),
+            **elements.display_name(twin_name(twin.id)),
             **elements.extensions(owner=twin.owner, retired="true" if twin.retired else None),
             "assetInformation": asset | ({"assetType": twin.model} if twin.model else {}),
             "submodels": references,

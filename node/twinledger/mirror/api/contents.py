@@ -21,7 +21,8 @@ from twinledger.client.records.content import HolderStatus
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.content.reference import FILE, content_path
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.dependencies import Asker, TwinId
+from twinledger.ledger.escapes import escape_path
+from twinledger.mirror.api.dependencies import Asker, TwinId, escaping
 from twinledger.mirror.api.exporting import InTurn
 from twinledger.mirror.api.responses import BYTES, describe, json_answer
 from twinledger.mirror.reading import contents
@@ -40,6 +41,7 @@ ContentPath = Annotated[
     Path(
         description="`reported/PATH`, `desired/PATH` or `file/NAME`.", examples=["reported/price"]
     ),
+    escaping(escape_path),
 ]
 Version = Annotated[
     int | None, Query(description="The twin's version that put it; by default the newest.")
@@ -74,7 +76,11 @@ async def list_holders(asker: Asker, twin: TwinId, path: ContentPath) -> Respons
 async def get_file(
     asker: Asker,
     twin: TwinId,
-    name: Annotated[str, Path(description="Its name in the twin.", examples=["manual.pdf"])],
+    name: Annotated[
+        str,
+        Path(description="Its name in the twin.", examples=["manual.pdf"]),
+        escaping(escape_path),
+    ],
     version: Version = None,
 ) -> Response:
     """Returns a file's bytes, each checked against the ledger before it is sent.

@@ -7,9 +7,11 @@ from typing import Annotated, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
+from pydantic import AfterValidator
 
 from twinledger.client.typed_times import block_time
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import chain
@@ -171,7 +173,7 @@ FILTERS: Final = {
             {"type": "boolean"},
         ),
         _filter("owner", "Only twins of this member.", {"type": "string"}),
-        _filter("id", "Only twins whose id contains this text.", {"type": "string"}),
+        _filter("id", "Only twins whose id or own name contains this text.", {"type": "string"}),
         _filter(
             filters.SEARCH,
             "Only twins with this text in their id or in a property.",
@@ -192,9 +194,25 @@ FILTERS: Final = {
     ]
 }
 
-TwinId = Annotated[str, Path(description="The twin's id.", examples=["pump-7"])]
+
+def escaping(escape: Callable[[str], str]) -> AfterValidator:
+    """Returns the mark of a parameter that takes own names; the route gets the ledger's form."""
+
+    def convert(given: str | list[str] | None) -> object:
+        return [*map(escape, given)] if isinstance(given, list) else given and escape(given)
+
+    return AfterValidator(convert)
+
+
+TwinId = Annotated[
+    str,
+    Path(description="The twin's id or own name, with `/` as `%2F`.", examples=["pump-7"]),
+    escaping(escape_twin_id),
+]
 ValuePath = Annotated[
-    str, Path(description="The path of a property, or the name of a series.", examples=["flow"])
+    str,
+    Path(description="The path of a property, or the name of a series.", examples=["flow"]),
+    escaping(escape_path),
 ]
 At = Annotated[
     str | None,

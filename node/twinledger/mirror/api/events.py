@@ -26,8 +26,9 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_prefix, watched_id
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.api.dependencies import ApiRequest, Asker
+from twinledger.mirror.api.dependencies import ApiRequest, Asker, escaping
 from twinledger.mirror.api.exporting import InTurn
 from twinledger.mirror.api.responses import json_text
 from twinledger.mirror.api.schemas import schema_of
@@ -103,9 +104,13 @@ class _Batch:
 async def stream_updates(
     asker: Asker,
     twin: Annotated[
-        list[str] | None, Query(description="Only this twin; it may be given 100 times.")
+        list[str] | None,
+        Query(description="Only this twin; it may be given 100 times."),
+        escaping(watched_id),
     ] = None,
-    prefix: Annotated[str, Query(description="Only twins whose ids begin with this.")] = "",
+    prefix: Annotated[
+        str, Query(description="Only twins whose names begin with this."), escaping(escape_prefix)
+    ] = "",
     after: Annotated[
         str | None,
         Query(description="An event's id, a receipt's cursor, or the height of a list. Else: now."),

@@ -4,7 +4,8 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.mirror.api.dependencies import FILTERS, At, FilteringAsker, Time
+from twinledger.ledger.escapes import escape_relationship, escape_twin_id
+from twinledger.mirror.api.dependencies import FILTERS, At, FilteringAsker, Time, escaping
 from twinledger.mirror.api.responses import attachment, describe
 from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.graphs.answers import (
@@ -36,11 +37,15 @@ async def ask_graph(
     twin: Annotated[
         str | None,
         Query(description="The twin. `network` and `cycles` need none.", examples=["pump-7"]),
+        escaping(escape_twin_id),
     ] = None,
-    target: Annotated[str | None, Query(description="The twin at which a path ends.")] = None,
+    target: Annotated[
+        str | None, Query(description="The twin at which a path ends."), escaping(escape_twin_id)
+    ] = None,
     name: Annotated[
         list[str] | None,
         Query(max_length=NAMES_MAX, description="Follow only relationships of this name."),
+        escaping(escape_relationship),
     ] = None,
     steps: Annotated[
         int, Query(ge=1, le=STEPS_MAX, description="The most relationships in a row.")

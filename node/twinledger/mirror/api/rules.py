@@ -5,7 +5,16 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Query, Request, Response
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.api.dependencies import After, Asker, Limit, Since, Until, read_body
+from twinledger.ledger.escapes import escape_twin_id
+from twinledger.mirror.api.dependencies import (
+    After,
+    Asker,
+    Limit,
+    Since,
+    Until,
+    escaping,
+    read_body,
+)
 from twinledger.mirror.api.responses import describe, json_answer, page_answer
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
@@ -27,7 +36,7 @@ _BODY: Final = {
     }
 }
 
-_Twin = Annotated[str | None, Query(description="Only this twin.")]
+_Twin = Annotated[str | None, Query(description="Only this twin."), escaping(escape_twin_id)]
 
 
 @router.get("/rules", **describe(Page[RuleSummary]))

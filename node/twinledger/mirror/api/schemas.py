@@ -17,6 +17,7 @@ from google.protobuf.message import Message
 
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor, TransactionReceipt
+from twinledger.client.records.twins import TracedTwin, TwinUpdate
 from twinledger.compiled.declarations import as_declared
 from twinledger.consortium.members import Member
 from twinledger.consortium.nodes import Node, NodeCertificate
@@ -24,7 +25,7 @@ from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.ledger.wire import is_repeated
-from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.answers import ListedTwin, Page, TwinDetail
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
@@ -65,6 +66,18 @@ _FURTHER_FIELDS: Final[dict[type, dict[str, Any]]] = {
     TransactionReceipt: {"cursor": Cursor},
 }
 """The entries that records add to their fields."""
+_NAME: Final = {"type": "string", "description": "The twin's own name, if that is not its id."}
+_NAMES: Final = {
+    "type": "object",
+    "additionalProperties": {"type": "string"},
+    "description": "The own names of those paths, relationships and ids that are escapes.",
+}
+_OPTIONAL_FIELDS: Final[dict[type, dict[str, Schema]]] = {
+    ListedTwin: {"name": _NAME},
+    TracedTwin: {"name": _NAME},
+    TwinDetail: {"name": _NAME, "names": _NAMES},
+    TwinUpdate: {"twin_name": _NAME},
+}
 _OWN_FIELDS: Final[dict[type, dict[str, Any]]] = {
     Member: {"name": str, "admins": dict[str, bytes], "nodes": list[Node]},
     NodeCertificate: {"fingerprint": bytes, "valid_until_us": int},
@@ -158,7 +171,7 @@ def _record(kind: type) -> Schema:
     return {
         "type": "object",
         "description": (inspect.getdoc(declared) or "").partition("\n")[0],
-        "properties": properties,
+        "properties": properties | _OPTIONAL_FIELDS.get(kind, {}),
         "required": list(properties),
     }
 

@@ -19,6 +19,7 @@ from twinledger.client.local_time import (
 )
 from twinledger.client.typed_times import hour_bound, relative_time
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.api.dependencies import (
     FILTERS,
@@ -30,10 +31,11 @@ from twinledger.mirror.api.dependencies import (
     To,
     TwinId,
     ValuePath,
+    escaping,
 )
 from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.responses import ProofOptions, describe
-from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
+from twinledger.mirror.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
@@ -202,7 +204,9 @@ async def get_totals(
     asker: Asker,
     options: ProofOptions,
     twin: TwinId,
-    series: Annotated[str, Path(description="The name of a series.", examples=["flow"])],
+    series: Annotated[
+        str, Path(description="The name of a series.", examples=["flow"]), escaping(escape_path)
+    ],
     start: Annotated[
         str,
         Query(
@@ -293,4 +297,6 @@ async def rank_twins(
     result = replace(result, warnings=(*warnings, *result.warnings))
     retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
     columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))
+    if any(twin_name(each.id) != each.id for each in result.twins):
+        columns = (*columns, OWN_NAME)
     return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)

@@ -13,6 +13,7 @@ from typing import IO, Any, Final, cast
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import value_to_json
 
 _FORMULA_STARTS: Final = tuple("=+-@\uff1d\uff0b\uff0d\uff20")
@@ -44,6 +45,9 @@ class Column:
     name: str
     kind: Kind
     cell: Callable[[Any], Any]
+
+
+OWN_NAME: Final = Column("id:name", Kind.TEXT, lambda twin: twin_name(twin.id))
 
 
 def fields(**kinds: Kind) -> tuple[Column, ...]:

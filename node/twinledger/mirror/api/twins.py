@@ -28,7 +28,7 @@ from twinledger.mirror.api.responses import (
     json_text,
     warnings_header,
 )
-from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
+from twinledger.mirror.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
     contents,
@@ -83,7 +83,7 @@ async def list_twins(
         str | None,
         Query(
             description="The paths whose values to include, separated by commas. By default those"
-            " that are filtered or sorted by.",
+            " that are filtered or sorted by. `id:name` adds the twins' own names to a file.",
             examples=["pressure,flow"],
         ),
     ] = None,
@@ -97,7 +97,9 @@ async def list_twins(
     named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
-    table = (*_OWN_COLUMNS, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
+    own = (*_OWN_COLUMNS, OWN_NAME) if OWN_NAME.name in paths else _OWN_COLUMNS
+    paths = [each for each in paths if each != OWN_NAME.name]
+    table = (*own, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
     shows_units = all_columns or options.form == "json"
 
     def page(view: View, limit: int, after: str | None) -> Page[ListedTwin]:

@@ -13,9 +13,11 @@ from urllib.parse import quote, urlencode
 from nicegui.element import Element
 
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer.words import authors as authors_in_words
+from twinledger.proofs.wording.phrases import without_escapes
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
@@ -45,7 +47,12 @@ class Tag(Element):
             self.props.set_optional(name.replace("_", "-"), content)
 
     def write(self, text: str) -> None:
-        """Replaces its text, and escapes characters that hide or reorder their neighbours."""
+        """Replaces its text, and escapes characters that hide or reorder their neighbours.
+
+        Escaped ids and paths become their own names, except in `pre` and with the class `exact`.
+        """
+        if "_" in text and self.tag != "pre" and "exact" not in self.classes:
+            text = with_own_names(without_escapes(text), str)
         text = _UNBROKEN.join(map(printable, text.split(_UNBROKEN)))
         if text != self.words:
             self._text = text

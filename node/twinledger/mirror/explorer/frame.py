@@ -12,6 +12,7 @@ from fastapi import Request
 from nicegui import ui
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import with_own_names
 from twinledger.mirror.explorer import elements, viewer_zone, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
@@ -70,7 +71,7 @@ class Heading(NamedTuple):
 
 def heading(title: str, subtitle: str = "", *, above: Section | None = None) -> Heading:
     """Adds the page's heading and names the browser's tab. `above` is the list that it is in."""
-    ui.page_title(f"{title} · twinledger")
+    ui.page_title(f"{with_own_names(title)} · twinledger")
     with Tag("header", "heading"):
         with elements.line():
             if above:

@@ -13,6 +13,7 @@ from twinledger.mirror.explorer.claims import Checked, Claim
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.web.headers import file_name
+from twinledger.proofs.wording.phrases import without_escapes
 
 _SENTENCES_MAX: Final = 6
 _SENTENCE_MAX: Final = 1_000
@@ -97,9 +98,11 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         with Tag("p", text=before):
             elements.text(stressed, "name")
             elements.text(after)
-    sentences = [signed] if brief and not checked.gap else [main, signed, *others[:_SENTENCES_MAX]]
+    # Only the proof's own sentence has a name's escape, which tells look-alikes apart.
+    brief_enough = brief and not checked.gap and without_escapes(main) == main
+    sentences = [signed] if brief_enough else [main, signed, *others[:_SENTENCES_MAX]]
     for sentence in sentences:  # apart, or "version 6." and "4 of the 4" would read as 6.4
-        Tag("p", text=shortened(sentence, _SENTENCE_MAX))
+        Tag("p", "exact", shortened(sentence, _SENTENCE_MAX))
     if checked.remark:
         Tag("p", text=checked.remark)
     stated = 1 if brief else _LIMITS_STATED

@@ -12,6 +12,7 @@ from nicegui import ui
 
 from twinledger.client.records.chain import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
@@ -88,6 +89,11 @@ class Visit:
     def parameter(self, name: str, default: str = "") -> str:
         """Returns a parameter of the address."""
         return self.parameters.get(name, "").strip() or default
+
+    def twin(self, name: str = "twin") -> str:
+        """Returns the id of the twin that a parameter names, or nothing. Raises BAD_TWIN_ID."""
+        text = self.request.path_params.get(name) or self.parameter(name)
+        return text and escape_twin_id(text)
 
     def time(self, name: str = "at") -> int | None:
         """Returns a parameter as a time, or None without it. Raises BAD_REQUEST."""

@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.escapes import path_name, relationship_name
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
@@ -97,6 +98,7 @@ def value(content: CanonicalValue, unit: str = "") -> str:
 
 def key(text: str) -> str:
     """Returns `level` for `telemetry/level` or `reported/level`, and `desired level`."""
+    text = path_name(text)
     section, _, path = text.partition("/")
     if section in ("reported", "telemetry") and path:
         return path
@@ -104,7 +106,9 @@ def key(text: str) -> str:
 
 
 def relationship(name: str) -> str:
-    """Returns `is part of` for `isPartOf` or `is_part_of`."""
+    """Returns `is part of` for `isPartOf` or `is_part_of`, and an own name as it is."""
+    if (own := relationship_name(name)) != name:
+        return own
     return re.sub(r"(?<=[a-z])(?=[A-Z])|_", " ", name).lower()
 
 

@@ -18,6 +18,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 import networkx as nx
 
 from twinledger.client.records.twins import TracedTwin
+from twinledger.ledger.escapes import name_entry, relationship_name, twin_name, with_own_names
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.graphs import layout
@@ -87,7 +88,9 @@ def graphml(graph: Graph) -> bytes:
         network.graph["warnings"] = "\n".join(_warnings(graph))
     for twin in graph.twins:
         model = printable(twin.model)
-        network.add_node(twin.id, model=model, depth=twin.depth, retired=twin.retired)
+        network.add_node(
+            twin.id, model=model, depth=twin.depth, retired=twin.retired, **name_entry(twin.id)
+        )
     # The key becomes the edge's id, which must be unique in the whole document.
     for number, each in enumerate(graph.relationships):
         network.add_edge(each.source_id, each.target_id, key=number, name=each.name)
@@ -121,7 +124,7 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
     for link, name in links.items():
         stroke = key.index(name) if name in key else len(key) - 1
         arrow = _draw_arrow(root, sheet.path(arranged.routes[link]), stroke)
-        _add(arrow, "title").text = printable(f"{link[0]} {name} {link[1]}")
+        _add(arrow, "title").text = printable(f"{twin_name(link[0])} {name} {twin_name(link[1])}")
     for twin in twins:
         parent = _add(root, "a", href=address_of(twin.id)) if address_of else _add(root, "g")
         _draw_twin(parent, sheet, twin, arranged.twins[twin.id], chosen=twin.id == graph.twin_id)
@@ -151,7 +154,8 @@ def _links(graph: Graph) -> dict[Link, str]:
     for each in graph.relationships:
         if each.source_id in drawn and each.target_id in drawn:
             link = each.source_id, each.target_id
-            links[link] = f"{links[link]}, {each.name}" if link in links else each.name
+            name = relationship_name(each.name)
+            links[link] = f"{links[link]}, {name}" if link in links else name
     return links
 
 
@@ -212,7 +216,10 @@ class _Sheet:
 def _root(graph: Graph, width: float, height: float) -> Element:
     root = Element("svg", xmlns="http://www.w3.org/2000/svg", role="group")
     root.attrib |= {"width": f"{width:.0f}", "height": f"{height:.0f}", "font-size": "12"}
-    root.attrib |= {"viewBox": f"0 0 {width:.0f} {height:.0f}", "aria-label": graph.title}
+    root.attrib |= {
+        "viewBox": f"0 0 {width:.0f} {height:.0f}",
+        "aria-label": with_own_names(graph.title),
+    }
     # A page may shrink it, but only as far as it stays legible.
     root.attrib |= {"font-family": "Roboto, sans-serif", "style": f"min-width:{0.7 * width:.0f}px"}
     _add(root, "rect", width="100%", height="100%", fill="#fff")
@@ -232,7 +239,7 @@ def _draw_arrow(root: Element, path: str, stroke: int) -> Element:
 
 def _draw_twin(parent: Element, sheet: _Sheet, twin: TracedTwin, at: Point, chosen: bool) -> None:
     x, y = sheet.pixel(at)
-    title = printable(f"{twin.id} ({twin.model})" if twin.model else twin.id)
+    title = printable(f"{twin.name} ({twin.model})" if twin.model else twin.name)
     _add(parent, "title").text = f"{title}, retired" if twin.retired else title
     box = _add(parent, "rect", x=x - sheet.box[0] / 2, y=y - _BOX_HEIGHT / 2, rx=6)
     box.attrib |= {"width": f"{sheet.box[0]:.0f}", "height": str(_BOX_HEIGHT)}
@@ -243,8 +250,8 @@ def _draw_twin(parent: Element, sheet: _Sheet, twin: TracedTwin, at: Point, chos
         box.set("stroke-dasharray", "4 3")
         label.set("text-decoration", "line-through")
     # Ids often share a long beginning, so the end is what tells them apart.
-    long = len(twin.id) > _LABEL_LENGTH
-    label.text = printable("…" + twin.id[1 - _LABEL_LENGTH :] if long else twin.id)
+    long = len(twin.name) > _LABEL_LENGTH
+    label.text = printable("…" + twin.name[1 - _LABEL_LENGTH :] if long else twin.name)
 
 
 def _add(parent: Element, tag: str, **attributes: str | float) -> Element:

@@ -12,6 +12,7 @@ from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.escapes import name_entry, names_entry
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
@@ -92,6 +93,10 @@ class ListedTwin:
     version: int
     retired: bool
     values: Mapping[str, Value] = field(default_factory=dict)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with `name` if that is not its id."""
+        return record_to_json(self, **name_entry(self.id))
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,6 +184,13 @@ class TwinDetail:
     def values(self) -> dict[str, Value]:
         """The last sample of each series, then the properties, by key."""
         return {each.key: each for each in (*(s.last for s in self.series), *self.properties)}
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with the own names of all that is escaped."""
+        links = [(each.name, each.target_id) for each in self.outgoing]
+        links += [(each.name, each.source_id) for each in self.incoming]
+        names = names_entry((each.path for each in self.values.values()), links)
+        return record_to_json(self, **name_entry(self.id), **names)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,17 +2,20 @@
 
 import asyncio
 import logging
+import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Final
+from urllib.parse import unquote
 
 from fastapi import FastAPI
 from starlette.requests import ClientDisconnect, HTTPConnection, Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web import entrance, headers, origins, pages
@@ -21,7 +24,7 @@ from twinledger.mirror.web.errors import answer_errors, error_response
 from twinledger.mirror.web.limits import TokenBucket
 from twinledger.mirror.web.principals import Principal, admit
 from twinledger.mirror.web.server import hang_up
-from twinledger.mirror.web.settings import Settings
+from twinledger.mirror.web.settings import API_PREFIX, Settings
 
 REQUESTS_OF_AN_ACCOUNT: Final = (500, 0.01)
 """The requests that are allowed at once, and the seconds after which there is one more."""
@@ -34,6 +37,8 @@ RECHECK_S: Final = 1.0
 """How often the principal of an open stream or websocket is checked again."""
 
 logger = logging.getLogger(__name__)
+
+_SLASHED_TWIN: Final = re.compile(rf"((?:{API_PREFIX})?/twins/)([^/?]*%2[Ff][^/?]*)([^?]*)")
 
 
 class Guard:
@@ -94,6 +99,7 @@ class Guard:
         # NiceGUI would put this header in front of the addresses of its scripts.
         scope["headers"] = [each for each in scope["headers"] if each[0] != b"x-forwarded-prefix"]
         if scope["type"] == "http":
+            _escape_slashed_twin(scope)
             receive = _bounded_body(request, receive, *BODY)
         else:
             receive = partial(self._paced, receive, principal)
@@ -185,6 +191,13 @@ def _is_browser_without_header(request: HTTPConnection) -> bool:
     wants_page = "text/html" in request.headers.get("accept", "")
     is_get = request.scope.get("method") == "GET"
     return is_get and wants_page and "authorization" not in request.headers
+
+
+def _escape_slashed_twin(scope: Scope) -> None:
+    """Puts a twin's id in place of a name with %2F, which routes would take for a separator."""
+    if parts := _SLASHED_TWIN.match(scope["raw_path"].decode("latin-1")):
+        before, name, after = map(unquote, parts.groups())
+        scope["path"] = before + escape_twin_id(name) + after
 
 
 def _bounded_body(

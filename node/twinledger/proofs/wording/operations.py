@@ -13,6 +13,7 @@ from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.wire import optional
+from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
 from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
 
@@ -97,7 +98,9 @@ def readers_phrase(readers: Iterable[str]) -> str:
 
 def link_phrase(source_id: str, relationship: str, target_id: str) -> str:
     """Returns `link (feeds) from pump-7 to tank-1`."""
-    return f"link ({name(relationship)}) from {name(source_id)} to {name(target_id)}"
+    return (
+        f"link ({phrases.relationship(relationship)}) from {name(source_id)} to {name(target_id)}"
+    )
 
 
 def request_phrase(twin_id: str, command: str, number: int) -> str:

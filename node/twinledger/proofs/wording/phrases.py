@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.escapes import relationship_name, with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
 
@@ -19,6 +20,7 @@ TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
 _NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
+_BOTH: Final = re.compile(r'("[^"]*") \[([A-Za-z0-9._:/-]+)\]')
 # Not strftime, whose names depend on the locale.
 _MONTHS: Final = (
     *("January", "February", "March", "April", "May", "June"),
@@ -27,8 +29,32 @@ _MONTHS: Final = (
 
 
 def name(text: str) -> str:
-    """Returns an id, a path or an address as it is; anything else is quoted."""
-    return text if _NAME.fullmatch(text) or is_rule_version(text) else legible_quote(text)
+    """Returns an id, a path or an address as it is; anything else is quoted.
+
+    An escape follows the name that it stands for, because names can look alike and escapes cannot.
+    """
+    if not _NAME.fullmatch(text):
+        return text if is_rule_version(text) else legible_quote(text)
+    return _both(with_own_names(text, str), text)
+
+
+def relationship(text: str) -> str:
+    """Like `name`, for the name of a relationship."""
+    own = relationship_name(text)
+    return name(text) if own == text else _both(own, text)
+
+
+def _both(own: str, escaped: str) -> str:
+    return escaped if own == escaped else f"{legible_quote(own)} [{escaped}]"
+
+
+def without_escapes(sentence: str) -> str:
+    """Returns a sentence with own names alone, for where it is no part of a proof."""
+
+    def own(both: re.Match[str]) -> str:
+        return both[1] if both[0] in (name(both[2]), relationship(both[2])) else both[0]
+
+    return _BOTH.sub(own, sentence)
 
 
 def names(texts: Iterable[str]) -> str:

@@ -1,5 +1,6 @@
 """Questions about relationships: a form, the answer as a sentence and a picture, and files."""
 
+import re
 from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
@@ -7,6 +8,7 @@ from typing import Final, NamedTuple
 from nicegui import ui
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_relationship, twin_name
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
@@ -72,7 +74,8 @@ async def show(visit: Visit) -> None:
     async def load() -> _Answer:
         where = parse_search("" if question in queries.UNFILTERED else visit.parameter("q"))
         scope = _scope(visit, question)
-        return await visit.ask(_pictured, question, dict(visit.parameters), scope, where)
+        twins = {name: visit.twin(name) for name in ("twin", "target")}
+        return await visit.ask(_pictured, question, visit.parameters | twins, scope, where)
 
     region = Region("the answer", load, partial(_draw, visit))
     span = await visit.ask(facets.span)
@@ -81,7 +84,8 @@ async def show(visit: Visit) -> None:
 
 
 def _scope(visit: Visit, question: Question) -> Scope:
-    names = tuple(visit.parameter("names").replace(",", " ").split())
+    typed = re.findall(r'"([^"]+)"|([^\s,]+)', visit.parameter("names"))  # a space needs quotes
+    names = tuple(escape_relationship(quoted or bare) for quoted, bare in typed)
     steps = visit.number("steps")
     usual = _AROUND_STEPS if question is Question.AROUND else STEPS_MAX
     skips = visit.parameter("skip_retired") == "true"
@@ -125,10 +129,11 @@ def _with_display_names(view: View, graph: Graph) -> Graph:
 def _form(visit: Visit, question: Question) -> None:
     with elements.card(), elements.form("/graph"):
         options = {each.value: text for each, text in _QUESTIONS.items()}
-        elements.field("Twin", "twin", visit.parameter("twin"), placeholder="its id")
+        elements.field("Twin", "twin", twin_name(visit.parameter("twin")), placeholder="its id")
         elements.choice("Question", "question", options, question)
         if question is Question.PATH:
-            elements.field("To the twin", "target", visit.parameter("target"), placeholder="its id")
+            target = twin_name(visit.parameter("target"))
+            elements.field("To the twin", "target", target, placeholder="its id")
         if question in _BACKWARDS:
             directions = dict(zip(("", "true"), _BACKWARDS[question], strict=True))
             elements.choice("Direction", "backwards", directions, visit.parameter("backwards"))

@@ -54,7 +54,7 @@ async def show(visit: Visit) -> None:
         return
     page = _MapPage(visit, plan, await visit.ask(vocabulary.of_models, plan.models.values()))
     await page.choose_quantities(heading.actions.classes("map-choices"))
-    await page.card.choose(visit.parameter("twin"))
+    await page.card.choose(visit.twin())
     await page.paint()
 
 
@@ -111,7 +111,7 @@ class _MapPage:
         await self.card.keep_up()
 
     async def _ready(self) -> None:
-        self._canvas.encircle(self._visit.parameter("twin"))
+        self._canvas.encircle(self._visit.twin())
         await self._legend.reload()
 
     async def _choose(self, twin_id: str) -> None:

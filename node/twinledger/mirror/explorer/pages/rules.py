@@ -157,7 +157,7 @@ async def show_rule(visit: Visit) -> None:
         if version.state != "active":
             disabled = version.state == "disabled"
             elements.badge("disabled everywhere" if disabled else "binds nobody", "attention")
-    twin_id, after = visit.parameter("twin") or None, visit.parameter("after") or None
+    twin_id, after = visit.twin() or None, visit.parameter("after") or None
     cause_id = transaction_id_of(visit.parameter("cause")) or None
     with frame.columns() as (wide, narrow):
         with wide:
@@ -258,7 +258,7 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
             drawing, marks_us = drawings.of_plot(plot, model), _times_us(listed, chart.twin_id)
             TimeChart(f"{title} over time").draw(drawing, marks_us=marks_us)
             elements.note(drawings.caption(plot, model))
-    twin_id, cause = visit.parameter("twin"), visit.parameter("cause")
+    twin_id, cause = visit.twin(), visit.parameter("cause")
     heading = f"Firings{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
     with elements.card(heading, f"times in {viewer_zone.name()}"):
         if not activity.explained:

@@ -4,6 +4,8 @@ import re
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.escapes import escape_twin_id
 from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.reading import consortium, facets, rules, twins
@@ -49,6 +51,12 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
         and each.twins > 1
         and named & {words.model(each.model).lower(), each.label.lower() or each.model}
     ]
+    with suppress_codes(Code.BAD_TWIN_ID, Code.TWIN_NOT_FOUND):
+        # An own name may have spaces and signs, which mean something else in a search.
+        if (twin_id := escape_twin_id(text)) != text:
+            twin = view.twin(twin_id)
+            kind = words.kind(twin.model, twin.owner)
+            return [*hits, _Hit(twin_id, kind, f"/twins/{twin_id}", twin.retired)], ()
     where = filters.parse_search(text)
     page = twins.page(view, where, limit=_LISTED_MAX)
     listed = {each.id: each for each in page.items}

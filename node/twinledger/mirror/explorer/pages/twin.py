@@ -8,6 +8,7 @@ from nicegui import background_tasks
 
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import twin_name
 from twinledger.mirror.explorer import (
     claims,
     elements,
@@ -94,7 +95,7 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    newest, span, model = await visit.ask(_opening, visit.request.path_params["twin"])
+    newest, span, model = await visit.ask(_opening, visit.twin())
     _heading(visit, newest, model)
     page = _TwinPage(visit, newest, span, model)
     await page.move()
@@ -106,6 +107,8 @@ async def show(visit: Visit) -> None:
 def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
     heading = frame.heading(twin.id, above=frame.section("Twins"))
     with heading.badges:
+        if twin_name(twin.id) != twin.id:
+            elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:
             elements.retired_mark()
         if twin.model:

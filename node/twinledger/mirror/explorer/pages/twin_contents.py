@@ -8,6 +8,7 @@ from twinledger.client.records.content import HolderState, HolderStatus
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
+from twinledger.ledger.escapes import path_name
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -46,7 +47,7 @@ async def open_listed(visit: Visit, twin: TwinDetail, *, files: bool) -> list[Co
     listed = [
         each
         for each in twin.contents
-        if is_file(each.path) == files and wanted in each.path.lower()
+        if is_file(each.path) == files and wanted in path_name(each.path).lower()
     ]
     return await contents.open_all(visit.mirror, visit.identity, listed[:LISTED_MAX])
 

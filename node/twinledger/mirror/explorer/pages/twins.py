@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.escapes import escape_path, twin_name
 from twinledger.mirror.explorer import claims, elements, frame, verifying, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
@@ -191,7 +192,11 @@ def _draw(visit: Visit, listing: _Listing) -> None:
         with elements.note(plural(listing.total, "twin")):
             elements.text(" or more. " if listing.total == _COUNTED_MAX else ". ")
             export = [*listing.terms, ("sort", visit.parameter("sort", "id")), ("format", "csv")]
-            export += [("columns", ",".join(listing.columns))] if listing.columns else []
+            # In the ledger's form, which has no commas.
+            columns = [*map(escape_path, listing.columns)]
+            if any(twin_name(each.id) != each.id for each in listing.page.items):
+                columns.append("id:name")
+            export += [("columns", ",".join(columns))] if columns else []
             elements.link("Download as CSV", elements.address("/api/v1/twins", export), download="")
         sentences.more(visit, listing.page.next, "Next page", "First page")
 

@@ -20,6 +20,7 @@ from twinledger.client.typed_times import parse_time, relative_time
 from twinledger.ledger import json_form, names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
@@ -31,14 +32,15 @@ _SECTIONS: Final = (Section.REPORTED.value, Section.DESIRED.value, TELEMETRY)
 _FIELDS: Final = ("id", "model", "owner", "retired")
 UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
 _TERM: Final = re.compile(
-    r'(?P<name>[^\s=<>!~]+)\s*(?P<sign>[<>!]=|[=<>~])\s*(?P<value>"(?:[^"\\]|\\.)*"|\S*)'
+    r'(?P<name>"[^"]+"|[^\s"=<>!~][^\s=<>!~]*)\s*(?P<sign>[<>!]=|[=<>~])'
+    r'\s*(?P<value>"(?:[^"\\]|\\.)*"|\S*)'
     r'|"(?P<phrase>[^"]+)"|(?P<word>\S+)'
 )
 _LISTED: Final = re.compile(r'( *"(?:[^"\\]|\\.)*" *|[^,]*),')
 _DIGITS: Final = re.compile(r"[0-9]+")
 _SHORT_WORD: Final = re.compile(r"[!-~]{1,2}")
 SEARCH: Final = "*.contains"
-"""The parameter for a word of a search. No path has a star."""
+"""The parameter for a word of a search. No path in a filter has a star."""
 
 
 class Operand(NamedTuple):
@@ -65,6 +67,8 @@ class Operator(StrEnum):
 
 _FOREIGN_OPERATORS: Final = ("ge", "le", "neq", "like")
 """Spellings of other interfaces, which would otherwise be read as the end of a path."""
+_FOREIGN_SYNTAX: Final = re.compile(r"[<>=!~*]|^\$|\[\$?(?:[gl]te?|[gl]e|eq|ne|in|like)\]$")
+"""Such as ``flow>5``, ``$top`` or ``flow[gt]``, which as an own name would match no twin."""
 _SIGNS: Final = {"=": "", "!=": ".ne", ">": ".gt", ">=": ".gte", "<": ".lt", "<=": ".lte"} | {
     "~": ".contains"
 }
@@ -112,6 +116,9 @@ def keys_of(path: str) -> tuple[str, ...]:
     section, slash, rest = path.partition("/")
     explicit = bool(slash) and section in _SECTIONS
     try:
+        if not _FOREIGN_SYNTAX.search(path):
+            path = escape_path(path)
+            rest = path.partition("/")[2]
         names.path(rest if explicit else path, PATH_DEPTH_MAX)
     except LedgerError:
         raise LedgerError(Code.BAD_FILTER, f"{excerpt(path)} is not a path") from None
@@ -142,7 +149,7 @@ def search_terms(text: str) -> list[tuple[str, str]]:
     """Returns the pairs of a search such as ``pump flow>5 status="on hold"``, for `parse`.
 
     A bare word is a part of the id or, unless it is very short, of a text. ``~`` stands for
-    `contains`. Raises BAD_FILTER.
+    `contains`. A path with spaces goes in double quotes. Raises BAD_FILTER.
     """
     if len(text) > _TEXT_LENGTH_MAX:
         raise LedgerError(Code.BAD_FILTER, f"it has more than {_TEXT_LENGTH_MAX:,} characters")
@@ -153,7 +160,7 @@ def search_terms(text: str) -> list[tuple[str, str]]:
         elif term["name"] in _FIELDS and term["sign"] == "=" and term["value"].startswith('"'):
             pairs.append((term["name"], _operand(term["name"], term["value"]).text))
         else:
-            pairs.append((term["name"] + _SIGNS[term["sign"]], term["value"]))
+            pairs.append((term["name"].strip('"') + _SIGNS[term["sign"]], term["value"]))
     return pairs
 
 

@@ -3,10 +3,12 @@
 import re
 from functools import partial
 from typing import Any, Final
+from unicodedata import normalize
 
 from sqlalchemy import FromClause, Select, and_, or_, select, union_all
 
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.escapes import MARKER, twin_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import Item, Kind, fold
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -29,7 +31,36 @@ def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
         in_value: Sql = twin_id.in_(typed_lookups.listed_ids(view, holders))
     else:
         in_value = typed_lookups.has_row(view, twin_id, partial(_is_in_row, word))
-    return or_(twin_id.icontains(word, autoescape=True), in_value)
+    return or_(is_in_name(view, twin_id, word), in_value)
+
+
+def is_in_name(view: View, twin_id: Sql, word: str) -> Sql:
+    """Returns the condition that a twin's own name contains a word, in any case.
+
+    The database cannot undo an escape, and would find "2" in that of every space.
+    """
+    in_id: Sql = twin_id.icontains(word, autoescape=True)
+    if MARKER in word:  # it is an id already
+        return in_id
+    named, others = view.once(("name", word), partial(_escaped_twins, view, word))
+    if others:
+        in_id = and_(in_id, twin_id.not_in(typed_lookups.listed_ids(view, others)))
+    return or_(in_id, twin_id.in_(typed_lookups.listed_ids(view, named))) if named else in_id
+
+
+def _escaped_twins(view: View, word: str) -> tuple[list[str], list[str]]:
+    """Returns the escaped ids that have a word only in their name, and only in their escape."""
+    twin_id, folded = schema.twins.c.twin_id, normalize("NFC", word).lower()
+    plain = max(re.findall("[a-z0-9]+", folded), key=len, default="")
+    query = select(twin_id).where(
+        twin_id.contains(MARKER, autoescape=True), twin_id.icontains(plain)
+    )
+    named, others = list[str](), list[str]()
+    for (each,) in view.rows(query):
+        is_in_id = folded in each.lower()
+        if is_in_id != (folded in twin_name(each).lower()):
+            (others if is_in_id else named).append(each)
+    return named, others
 
 
 def candidates(view: View, word: str, few: int) -> Select[Any] | None:
@@ -39,7 +70,7 @@ def candidates(view: View, word: str, few: int) -> Select[Any] | None:
     """
     twin_id, table = schema.twins.c.twin_id, schema.typed_values
     query = union_all(
-        select(twin_id).where(twin_id.icontains(word, autoescape=True)),
+        select(twin_id).where(is_in_name(view, twin_id, word)),
         select(table.c.twin_id).where(_is_in_row(word, table)),
     )
     rows = view.once(("word", word), lambda: view.rows(query.limit(few)))
