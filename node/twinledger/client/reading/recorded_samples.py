@@ -4,8 +4,10 @@ Each hour's totals name the versions that added to it, and end a hash chain over
 the history is read without proofs, which would disclose whole transactions, and only where needed.
 """
 
+from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Mapping
 from itertools import compress
+from typing import TypeAlias
 
 from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
@@ -21,6 +23,9 @@ from twinledger.twins.range_totals import Totals
 from twinledger.twins.totals import CALENDAR_END_US, chain_samples, hour_text
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
+
+SeriesHour: TypeAlias = tuple[str, int]
+"""A series, and the first microsecond of an hour."""
 
 
 class _MismatchError(LedgerError):
@@ -56,7 +61,8 @@ async def read_samples(
                 first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     hours = await _filled_hours(reads, twin_id, series, numbers) if numbers else {}
-    samples = await _samples_of_hours(session, twin_id, series, hours, last_version)
+    wanted = {(series, hour_us): totals for hour_us, totals in hours.items()}
+    samples = (await samples_of_hours(session, twin_id, wanted, last_version))[series]
     is_wanted = [from_us <= each < to_us for each in samples.times_us]
     samples.times_us = [*compress(samples.times_us, is_wanted)]
     samples.values = [*compress(samples.values, is_wanted)]
@@ -85,13 +91,17 @@ async def _filled_hours(
     return earlier | await _filled_hours(reads, twin_id, series, numbers[middle:])
 
 
-async def _samples_of_hours(
-    session: Session, twin_id: str, series: str, hours: Mapping[int, Totals], last_version: int
-) -> Samples:
-    """Returns all samples of some hours; ANSWER_UNPROVEN if no node's match the totals."""
+async def samples_of_hours(
+    session: Session, twin_id: str, hours: Mapping[SeriesHour, Totals], last_version: int
+) -> defaultdict[str, Samples]:
+    """Returns all samples of some hours by series, from one pass over the twin's history.
+
+    Raises:
+        LedgerError: PRUNED; ANSWER_UNPROVEN if no node's samples match the totals.
+    """
     tries = len(session.nodes.addresses)
     while True:
-        reading = _Reading(session, twin_id, series, hours, last_version)
+        reading = _Reading(session, twin_id, hours, last_version)
         try:
             return await reading.run()
         except _MismatchError:
@@ -110,29 +120,27 @@ class _Reading:
         self,
         session: Session,
         twin_id: str,
-        series: str,
-        hours: Mapping[int, Totals],
+        hours: Mapping[SeriesHour, Totals],
         last_version: int,
     ) -> None:
         self._session = session
         self._twin_id = twin_id
-        self._series = series
         self._hours = hours
         self._last_version = last_version
-        self._missing = {hour_us: totals.count for hour_us, totals in hours.items()}
+        self._missing = {hour: totals.count for hour, totals in hours.items()}
         self._digests = dict.fromkeys(hours, ZERO_HASH)
-        self._samples = Samples()
+        self._samples = defaultdict[str, Samples](Samples)
         self.sources = set[RemoteNode]()
 
-    async def run(self) -> Samples:
+    async def run(self) -> defaultdict[str, Samples]:
         for versions in _merged(self._hours.values()):
             async for update in self._updates(versions):
                 for batch in update.operation.record.batches:
-                    if batch.series == self._series and batch.times_us:
+                    if batch.times_us:
                         self._add(update.version, batch)
-        for hour_us, totals in self._hours.items():
-            if self._digests[hour_us] != totals.digest:
-                raise self._mismatch(hour_us)
+        for hour, totals in self._hours.items():
+            if self._digests[hour] != totals.digest:
+                raise self._mismatch(hour)
         return self._samples
 
     async def _updates(self, versions: range) -> AsyncIterator[pb.TwinUpdate]:
@@ -164,32 +172,33 @@ class _Reading:
                 yield update
 
     def _add(self, version: int, batch: telemetry_pb2.Batch) -> None:
-        times_us = batch.times_us[:]
-        hour_us = times_us[0] - times_us[0] % HOUR_US
-        totals = self._hours.get(hour_us)
+        hour = batch.series, batch.times_us[0] // HOUR_US * HOUR_US
+        totals = self._hours.get(hour)
         if totals is None or not totals.first_version <= version <= totals.last_version:
             return
-        self._missing[hour_us] -= len(times_us)
-        if self._missing[hour_us] < 0:  # at once, so that a node cannot fill the memory
-            raise self._mismatch(hour_us)
+        times_us = batch.times_us[:]
+        self._missing[hour] -= len(times_us)
+        if self._missing[hour] < 0:  # at once, so that a node cannot fill the memory
+            raise self._mismatch(hour)
         try:
             values = batch_values(batch)
-            self._digests[hour_us] = chain_samples(self._digests[hour_us], times_us, values)
+            self._digests[hour] = chain_samples(self._digests[hour], times_us, values)
         except (LedgerError, ValueError, OverflowError) as error:  # no block holds such a batch
-            raise self._mismatch(hour_us) from error
+            raise self._mismatch(hour) from error
         if version <= self._last_version:
-            self._samples.times_us += times_us
-            self._samples.values += values
+            self._samples[batch.series].times_us += times_us
+            self._samples[batch.series].values += values
 
-    def _mismatch(self, hour_us: int) -> LedgerError:
+    def _mismatch(self, hour: SeriesHour) -> LedgerError:
+        series, hour_us = hour
         nodes = ", ".join(sorted(node.address for node in self.sources))
-        samples = f"the samples of {self._series} in the hour {hour_text(hour_us)}"
+        samples = f"the samples of {series} in the hour {hour_text(hour_us)}"
         return _MismatchError(f"{samples}, from {nodes}, are not those that were recorded")
 
     def _pruned(self, error: LedgerError, version: int) -> LedgerError:
-        hour_us = min(start for start, each in self._hours.items() if each.last_version >= version)
+        series, hour_us = min(key for key, it in self._hours.items() if it.last_version >= version)
         detail = (
-            f"the blocks with samples of {self._series} in the hour {hour_text(hour_us)} are gone;"
+            f"the blocks with samples of {series} in the hour {hour_text(hour_us)} are gone;"
             f" their totals remain, and later hours may still have samples ({error.detail})"
         )
         return LedgerError(Code.PRUNED, detail)

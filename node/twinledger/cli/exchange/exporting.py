@@ -1,0 +1,75 @@
+"""`twinledger export`: writes the ledger to a file, and says what the file lacks."""
+
+from pathlib import Path
+from typing import Any
+
+import click
+
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import print_json, time_text, wants_json, warnings_json
+from twinledger.cli.shell.progress import progress_bar
+from twinledger.client import Export
+from twinledger.exchange.archive.manifest import PROVENANCE
+from twinledger.exchange.writers.destination import FORMAT_NAMES
+from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
+
+
+@exampled_command(
+    example="""
+twinledger export site.zip --history --samples
+twinledger export pumps.xlsx --prefix pump- --samples
+twinledger export graph.ndjson
+twinledger export tables --format csv --samples
+""",
+)
+@click.argument("path", metavar="FILE", type=click.Path(path_type=Path))
+@click.option(
+    "--format",
+    type=click.Choice(FORMAT_NAMES),
+    help="Default: by the name, which ends in .zip, .ndjson, .xlsx or .csv. With csv, any other"
+    " name is a folder with a file for each table.",
+)
+@click.option("--prefix", default="", help="Only twins whose ids begin with this.")
+@click.option("--samples", is_flag=True, help="Add every sample of every series.")
+@click.option("--history", is_flag=True, help="Add who changed what and when, to an archive.")
+@click.option("--force", is_flag=True, help="Replace FILE if it exists.")
+@connection_options
+def export(path: Path, connection: Connection, **choices: Any) -> None:
+    """Writes models, twins and relationships to a file, as far as you may read them.
+
+    Everything is read at one certified height, while others may keep writing. An archive (.zip) can
+    be imported into another ledger, and .ndjson into Azure Digital Twins. The command lists what it
+    leaves out, such as access rules and private values.
+    """
+    choices["format"] = choices["format"] or ""
+    with progress_bar() as progress:
+        result = connection.run(lambda ledger: ledger.export(path, progress=progress, **choices))
+    if wants_json():
+        print_json(record_to_json(result, provenance=PROVENANCE, **warnings_json([])))
+    else:
+        click.echo("\n".join(_summary(result)))
+
+
+def _summary(result: Export) -> list[str]:
+    counts = {
+        "model": result.models,
+        "twin": result.twins,
+        "relationship": result.relationships,
+        "sample": result.samples,
+        "update": result.updates,
+    }
+    held = [plural(count, noun) for noun, count in counts.items() if count or noun == "twin"]
+    basis = "certified height" if result.proven else "unverified height"
+    lines = [
+        f"Wrote {printable(str(result.path))}: {', '.join(held)}",
+        f"from chain {result.chain_id.hex()}",
+        f"at {basis} {result.height}, {time_text(result.block_time_us)}",
+    ]
+    if result.left_out:
+        width = max(len(f"{each.number:,}") for each in result.left_out)
+        lines += ["", "Left out:"]
+        lines += [f"  {it.number:>{width},} {it.what}: {it.why}" for it in result.left_out]
+    return [*lines, "", PROVENANCE]

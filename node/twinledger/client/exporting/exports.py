@@ -1,0 +1,213 @@
+"""`export`: the order of the work, and the count of what is left out."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.exporting.histories import write_history
+from twinledger.client.exporting.result import Export, ExportProgress
+from twinledger.client.exporting.sample_windows import SampleWindows
+from twinledger.client.exporting.snapshot import Snapshot, with_needed
+from twinledger.client.exporting.spool import SeriesSpan, Spool, SpooledTwin, open_spool
+from twinledger.client.reading.past import Past
+from twinledger.client.reading.verified_reads import Reads, VerifiedReads
+from twinledger.client.records.access import TwinPolicy
+from twinledger.client.records.twins import Twin
+from twinledger.exchange.archive.manifest import Omission, Source, left_out_of
+from twinledger.exchange.writers.destination import Destination
+from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, Writer
+from twinledger.ledger.content.reference import is_file
+from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.models.records import CHECKED_PREFIX
+
+_WRITING: Final = "Writing the file"
+
+
+async def export(
+    session: Session,
+    reads: Reads,
+    past: Past,
+    path: Path,
+    *,
+    format_name: str = "",
+    prefix: str = "",
+    history: bool = False,
+    samples: bool = False,
+    force: bool = False,
+    progress: ExportProgress | None = None,
+) -> Export:
+    """Does what `Ledger.export` describes."""
+    destination = Destination(path, format_name, force=force)
+    header = (await reads.head(None)).header
+    proven, caller = isinstance(reads, VerifiedReads), session.identity
+    source = Source(
+        session.chain_id,
+        header.height,
+        header.time_us,
+        caller.name if caller else "",
+        proven,
+        prefix,
+    )
+    with destination.writer(source) as writer, open_spool(writer.path.parent) as spool:
+        work = _Work(session, reads, writer, spool, progress)
+        await work.write_graph(Snapshot(reads, past, header.height))
+        await work.write_samples(is_wanted=samples)
+        await work.write_histories(is_wanted=history)
+        await work.finish()
+    return Export(
+        path=path,
+        format=destination.format,
+        chain_id=source.chain_id,
+        height=source.height,
+        block_time_us=source.block_time_us,
+        proven=proven,
+        left_out=left_out_of(writer.left_out),
+        **writer.counts,
+    )
+
+
+@dataclass(slots=True)
+class _Work:
+    """The stages of one export."""
+
+    session: Session
+    reads: Reads
+    writer: Writer
+    spool: Spool
+    progress: ExportProgress | None
+    sample_count: int = 0
+    update_count: int = 0
+
+    async def write_graph(self, snapshot: Snapshot) -> None:
+        """Writes models, twins and relationships. With a prefix, only the twins' own models."""
+        writer, models, used = self.writer, await snapshot.models(), set[str]()
+        writer.begin(models)
+        count = 0
+        async with aclosing(snapshot.twins(writer.source.prefix)) as twins:
+            async for twin, policy in twins:
+                self._add(twin, policy)
+                if twin.model.startswith(CHECKED_PREFIX):
+                    used.add(twin.model)
+                self._report("Reading twins", count := count + 1)
+        writer.left_out[Omission.RULES] = await snapshot.rule_count()
+        self._report(_WRITING)
+        writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))
+        await _in_thread(lambda: writer.write_twins(self._twins()))
+        await _in_thread(lambda: writer.write_relationships(self._relationships()))
+
+    def _add(self, twin: Twin, policy: TwinPolicy | None) -> None:
+        # No content was opened, so `reported` and `desired` have no private values.
+        exported = ExportedTwin(
+            id=twin.id,
+            model=twin.model,
+            owner=twin.owner,
+            reported=twin.reported,
+            desired=twin.desired,
+            retired=twin.retired,
+            successor=twin.successor or "",
+        )
+        if not self.writer.admit(exported):
+            return
+        relationships = sorted((str(it.name), str(it.target_id)) for it in twin.relationships)
+        series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
+        self.spool.add(SpooledTwin(exported, twin.version, relationships, series))
+        self.sample_count += sum(each.samples for each in series)
+        self.update_count += twin.version
+        self.writer.left_out.update(_omissions_of(twin))
+        if policy is not None:
+            self.writer.left_out.update(_policy_omissions(policy))
+
+    def _twins(self) -> Iterator[ExportedTwin]:
+        for twin, *_ in self.spool:
+            if twin.successor and twin.successor not in self.spool:
+                self.writer.left_out[Omission.OUTSIDE_SUCCESSORS] += 1
+                yield replace(twin, successor="")
+            else:
+                yield twin
+
+    def _relationships(self) -> Iterator[ExportedRelationship]:
+        for entry in self.spool:
+            for name, target in entry.relationships:
+                if target in self.spool:
+                    yield ExportedRelationship(entry.twin.id, name, target)
+                else:
+                    self.writer.left_out[Omission.OUTSIDE_RELATIONSHIPS] += 1
+
+    async def write_samples(self, *, is_wanted: bool) -> None:
+        """Writes the samples, or counts them as left out."""
+        writer = self.writer
+        if not (is_wanted and writer.holds_samples):
+            kind = Omission.UNASKED_SAMPLES if writer.holds_samples else Omission.UNFIT_SAMPLES
+            writer.left_out[kind] = self.sample_count
+            return
+        writer.write_samples([])  # an empty table shows that there are none
+        for entry in self.spool:
+            if not entry.series:
+                continue
+            windows = SampleWindows(self.session, self.reads, entry)
+            async for window in windows.read():
+                writer.write_samples(window)
+                done = writer.counts["samples"] + writer.left_out[Omission.PRUNED_SAMPLES]
+                self._report("Reading samples", done, self.sample_count)
+            writer.left_out[Omission.PRUNED_SAMPLES] += windows.pruned
+
+    async def write_histories(self, *, is_wanted: bool) -> None:
+        """Writes the histories, or counts them as left out."""
+        writer, done = self.writer, 0
+        if not (is_wanted and writer.holds_history):
+            kind = Omission.UNASKED_HISTORIES if writer.holds_history else Omission.UNFIT_HISTORIES
+            writer.left_out[kind] = writer.counts["twins"]
+            return
+        for entry in self.spool:
+            self._report("Reading histories", done, self.update_count)
+            await write_history(self.reads, entry.twin.id, entry.version, writer)
+            done += entry.version
+
+    async def finish(self) -> None:
+        """Completes the file."""
+        self._report(_WRITING)
+        await _in_thread(self.writer.finish)
+
+    def _report(self, stage: str, done: int = 0, total: int = 0) -> None:
+        if self.progress is not None:
+            self.progress(stage, done, total)
+
+
+async def _in_thread(write: Callable[[], None]) -> None:
+    """Writes without blocking the loop. A cancellation waits, since it removes the files."""
+    task = asyncio.ensure_future(asyncio.to_thread(write))
+    try:
+        await asyncio.shield(task)
+    finally:
+        await asyncio.wait([task])
+
+
+def _omissions_of(twin: Twin) -> Counter[Omission]:
+    counts = Counter(
+        Omission.FILES if is_file(each.path) else Omission.PRIVATE_VALUES
+        for each in twin.contents
+        if not each.erased
+    )
+    counts[Omission.COMMANDS] = len(twin.commands)
+    counts[Omission.PARTIAL_TWINS] = int(twin.partial)
+    return counts
+
+
+def _policy_omissions(policy: TwinPolicy) -> Counter[Omission]:
+    restricts = any(
+        rule.effect is Effect.REVOKE and Permission.READ in rule.permissions
+        for rule in policy.rules
+    )
+    return Counter(
+        {
+            Omission.ACCESS_RULES: len(policy.rules),
+            Omission.SIGN_OFFS: len(policy.sign_offs),
+            Omission.READ_RESTRICTIONS: int(restricts),
+            Omission.UNSEEN_POLICIES: int(policy.partial and not restricts),
+        }
+    )

@@ -1,0 +1,44 @@
+"""What an export reports. Every client loads this, and the rest only when it exports."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeAlias
+
+from twinledger.exchange.archive.manifest import LeftOut
+
+ExportProgress: TypeAlias = Callable[[str, int, int], object]
+"""Takes a stage's name, the number done, and the total, which is 0 if it is unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Export:
+    """A finished export.
+
+    Attributes:
+        path: Its file or folder.
+        format: One of `archive`, `azure`, `xlsx` and `csv`.
+        chain_id: The chain's id, 32 bytes.
+        height: The block after which everything was read.
+        block_time_us: That block's time.
+        proven: Whether the reads were checked against a certified head.
+        models: The number of models that it holds.
+        twins: Likewise.
+        relationships: Likewise.
+        samples: Likewise.
+        updates: The number of updates in its history.
+        left_out: What it does not hold, and why. Nothing counts that is hidden from the caller.
+    """
+
+    path: Path
+    format: str
+    chain_id: bytes
+    height: int
+    block_time_us: int
+    proven: bool
+    models: int
+    twins: int
+    relationships: int
+    samples: int
+    updates: int
+    left_out: tuple[LeftOut, ...]

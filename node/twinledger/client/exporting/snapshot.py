@@ -1,0 +1,171 @@
+"""Reads the twins, models and rules of one height."""
+
+import asyncio
+from collections import Counter, deque
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from contextlib import aclosing
+from dataclasses import replace
+from graphlib import TopologicalSorter
+from typing import Final, NamedTuple
+
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.past import Past
+from twinledger.client.reading.twin_lists import READ_AHEAD
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.access import TwinPolicy
+from twinledger.client.records.twins import Twin, TwinSummary, TwinUpdate
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import twin_name
+from twinledger.twins.models import read_model
+from twinledger.v1.consortium_service_pb2 import ListModelsRequest, ListRulesRequest
+from twinledger.v1.model_pb2 import Model
+
+_LOOK_BACK_MAX: Final = 8**5
+"""The most updates that are undone; a twin with more since the height is rebuilt instead."""
+
+
+class TwinAtHeight(NamedTuple):
+    """A twin at the height, and its policy of today if it can have one."""
+
+    twin: Twin
+    policy: TwinPolicy | None
+
+
+class Snapshot:
+    """The ledger after one block, as far as this identity may read it today."""
+
+    def __init__(self, reads: Reads, past: Past, height: int) -> None:
+        self._reads = reads
+        self._past = past
+        self._height = height
+        self._is_kept = True
+
+    async def models(self) -> dict[str, Model]:
+        """Returns the registered models, by id."""
+        request = ListModelsRequest(page_size=PAGE_SIZE)
+        async with aclosing(self._reads.model_list(request)) as records:
+            return {
+                it.model.id: it.model async for it in records if it.origin.height <= self._height
+            }
+
+    async def rule_count(self) -> int:
+        """Returns the number of rules that act by themselves and are not disabled."""
+        request, count = ListRulesRequest(), 0
+        while True:
+            versions, request.after_name = await self._reads.rule_page(request, None)
+            count += len({each.name for each in versions if not each.disabled})
+            if not request.after_name:
+                return count
+
+    async def twins(self, prefix: str) -> AsyncGenerator[TwinAtHeight, None]:
+        """Yields the twins in the order of their ids. None is deleted, so a later list has all."""
+        reading = deque[asyncio.Task[TwinAtHeight | None]]()
+        request = twin_requests.listing(prefix, "", "", only_active=False, after="")
+        try:
+            async with aclosing(self._reads.summaries(request)) as summaries:
+                async for summary in summaries:
+                    reading.append(asyncio.create_task(self._if_there(summary)))
+                    if len(reading) == READ_AHEAD and (twin := await reading.popleft()):
+                        yield twin
+            while reading:
+                if twin := await reading.popleft():
+                    yield twin
+        finally:
+            await cancel_and_wait(*reading)
+
+    async def _if_there(self, summary: TwinSummary) -> TwinAtHeight | None:
+        """Returns None for a twin that is younger than the height, or was hidden meanwhile."""
+        with suppress_codes(Code.TWIN_NOT_YET_CREATED, Code.TWIN_NOT_FOUND):
+            twin = await self._twin(summary.id)
+            has_policy = summary.version > 1  # creating a twin gives it none
+            return TwinAtHeight(
+                twin, await self._reads.policy(twin.id, None) if has_policy else None
+            )
+        return None
+
+    async def _twin(self, twin_id: str) -> Twin:
+        if self._is_kept:
+            try:
+                return await self._reads.twin_at(twin_id, self._height, None)
+            except LedgerError as error:
+                if error.code not in (Code.PRUNED, Code.TWIN_NOT_FOUND):
+                    raise
+                self._is_kept &= error.code is not Code.PRUNED
+        with suppress_codes(Code.PRUNED):
+            if twin := await self._wound_back(await self._reads.complete_twin(twin_id)):
+                return twin
+        try:
+            return await self._past.by_block_time(twin_id, self._height, None)
+        except LedgerError as error:
+            if error.code is not Code.HISTORY_INCOMPLETE:
+                raise
+            detail = (
+                f"the ledger has moved on, and {twin_name(twin_id)} cannot be read at height"
+                f" {self._height} any more ({error.detail}); export as an admin or auditor, while"
+                " less is written, or from nodes with a larger kept_heights"
+            )
+            raise LedgerError(Code.EXPORT_FAILED, detail) from error
+
+    async def _wound_back(self, twin: Twin) -> Twin | None:
+        """Returns a twin of today as it was at the height; None unless it only gained samples.
+
+        That is true of most twins, and a rebuild would read every sample that they ever had.
+        """
+        if (later := await self._later_updates(twin)) is None:
+            return None
+        updates, added = later
+        series = [replace(each, count=each.count - added[each.name]) for each in twin.series]
+        kept = tuple(each for each in series if each.count)
+        return replace(twin, version=twin.version - updates, height=self._height, series=kept)
+
+    async def _later_updates(self, twin: Twin) -> tuple[int, Counter[str]] | None:
+        """Returns the number of updates after the height, and the samples that they added."""
+        updates, added = 0, Counter[str]()
+        last, step = twin.version, 1
+        while last and step <= _LOOK_BACK_MAX:
+            first, is_reached = max(last - step, 0) + 1, False
+            async with aclosing(updates_between(self._reads, twin.id, first, last)) as page:
+                async for update in page:
+                    if update.withheld:  # not even its height is proven
+                        return None
+                    if update.origin.height <= self._height:
+                        is_reached = True
+                        continue
+                    if update.kind != "record":
+                        return None
+                    updates += 1
+                    for batch in update.operation.record.batches:
+                        added[batch.series] += len(batch.times_us)
+            if is_reached:
+                return updates, added
+            last, step = first - 1, step * 8
+        return None
+
+
+async def updates_between(
+    reads: Reads, twin_id: str, first: int, last: int
+) -> AsyncGenerator[TwinUpdate, None]:
+    """Yields a twin's updates from one version through another."""
+    request = twin_requests.history(twin_id, first - 1)
+    request.page_size = min(PAGE_SIZE, last - first + 1)
+    async with aclosing(reads.history(request)) as updates:
+        async for update in updates:
+            yield update
+            if update.version >= last:
+                return
+
+
+def with_needed(model_ids: Iterable[str], models: Mapping[str, Model]) -> list[Model]:
+    """Returns some models and all that they need, the needed first, in a reproducible order."""
+    needs: dict[str, tuple[str, ...]] = {}
+    unread = sorted(model_ids, reverse=True)
+    while unread:
+        if (model_id := unread.pop()) in needs:
+            continue
+        if model_id not in models:
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {model_id} was withheld")
+        needs[model_id] = read_model(models[model_id]).needs
+        unread += needs[model_id]
+    return [models[each] for each in TopologicalSorter(needs).static_order()]

@@ -1,0 +1,63 @@
+"""Keeps an export's twins on disk, so that its memory does not grow with their number."""
+
+import errno
+import pickle
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from twinledger.exchange.writers.writer import ExportedTwin
+
+
+class SeriesSpan(NamedTuple):
+    """A series with its number of samples, and times between which they all lie."""
+
+    name: str
+    samples: int
+    earliest_us: int
+    latest_us: int
+
+
+class SpooledTwin(NamedTuple):
+    """A twin at the export's height, with the name and target of each of its relationships."""
+
+    twin: ExportedTwin
+    version: int
+    relationships: list[tuple[str, str]]
+    series: list[SeriesSpan]
+
+
+class Spool:
+    """The twins that were added. Iterating yields them in that order."""
+
+    def __init__(self, database: sqlite3.Connection) -> None:
+        self._database = database
+        database.executescript(
+            "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;"
+            " CREATE TABLE twins (id TEXT UNIQUE, content BLOB)"
+        )
+
+    def add(self, entry: SpooledTwin) -> None:
+        """Adds a twin."""
+        row = entry.twin.id, pickle.dumps(entry)
+        self._database.execute("INSERT INTO twins VALUES (?, ?)", row)
+
+    def __contains__(self, twin_id: str) -> bool:
+        rows = self._database.execute("SELECT 1 FROM twins WHERE id = ?", (twin_id,))
+        return rows.fetchone() is not None
+
+    def __iter__(self) -> Iterator[SpooledTwin]:
+        for (content,) in self._database.execute("SELECT content FROM twins ORDER BY rowid"):
+            yield pickle.loads(content)  # noqa: S301 - from `add`, in a folder only this user opens
+
+
+@contextmanager
+def open_spool(folder: Path) -> Iterator[Spool]:
+    """Yields an empty spool in a private folder. A failure of its disk is an OSError."""
+    try:
+        with closing(sqlite3.connect(folder / "spool", check_same_thread=False)) as database:
+            yield Spool(database)
+    except sqlite3.OperationalError as error:
+        raise OSError(errno.EIO, str(error)) from error

@@ -1,0 +1,107 @@
+"""Picks an export's format, and makes its file appear whole or not at all."""
+
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from twinledger.exchange.archive.manifest import Source
+from twinledger.exchange.writers.archive import ArchiveWriter
+from twinledger.exchange.writers.azure import AzureWriter
+from twinledger.exchange.writers.csv_files import FOLDER_FILES, CsvFileWriter, CsvFolderWriter
+from twinledger.exchange.writers.workbook import WorkbookWriter
+from twinledger.exchange.writers.writer import Writer
+from twinledger.files.durable import sync_directory
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+
+_FORMATS: Final[dict[str, tuple[str, type[Writer]]]] = {
+    "archive": (".zip", ArchiveWriter),
+    "azure": (".ndjson", AzureWriter),
+    "xlsx": (".xlsx", WorkbookWriter),
+    "csv": (".csv", CsvFileWriter),
+}
+FORMAT_NAMES: Final = tuple(_FORMATS)
+
+
+class Destination:
+    """The file or folder of an export, which is checked before anything is read.
+
+    Attributes:
+        path: Its name.
+        format: One of `FORMAT_NAMES`.
+    """
+
+    def __init__(self, path: Path, format_name: str, *, force: bool) -> None:
+        """Raises BAD_REQUEST if the format is unclear, and EXPORT_FAILED if the name is in use."""
+        self.path = path
+        self.format = format_name or _format_of(path)
+        if self.format not in _FORMATS:
+            detail = f"{excerpt(self.format)} is no format; there are {', '.join(_FORMATS)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self._is_folder = self.format == "csv" and path.suffix.lower() != ".csv"
+        self._force = force
+        with errors_naming(path, Code.EXPORT_FAILED):
+            self._check_free()
+
+    @contextmanager
+    def writer(self, source: Source) -> Iterator[Writer]:
+        """Yields a writer in a hidden folder; the caller calls `finish`. Then the file is moved.
+
+        Raises:
+            LedgerError: EXPORT_FAILED for any error of the disk, also inside the `with`.
+        """
+        kind = CsvFolderWriter if self._is_folder else _FORMATS[self.format][1]
+        with (
+            errors_naming(self.path, Code.EXPORT_FAILED),
+            tempfile.TemporaryDirectory(prefix=".export-", dir=self.path.parent) as scratch,
+        ):
+            writer = kind(Path(scratch, "export"), source)
+            try:
+                yield writer
+            finally:
+                with suppress(OSError):  # on a full disk, closing would hide the first error
+                    writer.open_files.close()
+            self._publish(writer.path)
+
+    def _check_free(self) -> None:
+        if not os.path.lexists(self.path):
+            return
+        if self._is_folder:
+            # Even --force must not delete a folder that holds anything else.
+            is_replaceable = self.path.name not in ("", "..") and self.path.is_dir()
+            is_replaceable = is_replaceable and all(
+                each.name in FOLDER_FILES and each.is_file() for each in self.path.iterdir()
+            )
+        else:
+            is_replaceable = self.path.is_file()
+        if not is_replaceable:
+            kind = "the folder of an earlier export" if self._is_folder else "an ordinary file"
+            detail = f"{self.path} exists and is not {kind}; choose another name"
+            raise LedgerError(Code.EXPORT_FAILED, detail)
+        if not self._force:
+            raise LedgerError(Code.EXPORT_FAILED, f"{self.path} exists; add --force to replace it")
+
+    def _publish(self, finished: Path) -> None:
+        for file in finished.iterdir() if self._is_folder else [finished]:
+            with file.open("rb") as stream:
+                os.fsync(stream.fileno())
+        self._check_free()  # again: the export may have taken hours
+        if self.path.exists():
+            finished.chmod(self.path.stat().st_mode & 0o777)  # it may have been private
+            if self._is_folder:
+                self.path.rename(finished.with_name("replaced"))
+        finished.replace(self.path)
+        sync_directory(self.path.parent)
+
+
+def _format_of(path: Path) -> str:
+    for name, (suffix, _) in _FORMATS.items():
+        if path.suffix.lower() == suffix:
+            return name
+    suffixes = ", ".join(suffix for suffix, _ in _FORMATS.values())
+    detail = f"the name {path} does not tell the format; end it in {suffixes}, or add --format"
+    raise LedgerError(Code.BAD_REQUEST, detail)

@@ -1,0 +1,100 @@
+"""What the writer of every format is given, and in which order."""
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, ClassVar, NamedTuple
+
+from twinledger.exchange.archive.manifest import Omission, Source, description_of
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.v1.model_pb2 import Model
+
+
+@dataclass(frozen=True, slots=True)
+class ExportedTwin:
+    """A twin's public values. Ids and paths are in the ledger's form."""
+
+    id: str
+    model: str
+    owner: str
+    reported: Mapping[str, CanonicalValue] = field(default_factory=dict)
+    desired: Mapping[str, CanonicalValue] = field(default_factory=dict)
+    retired: bool = False
+    successor: str = ""
+
+
+class ExportedRelationship(NamedTuple):
+    """A relationship between two exported twins."""
+
+    source: str
+    name: str
+    target: str
+
+
+class HourOfSamples(NamedTuple):
+    """The samples of one series in one hour, ordered by time and then as they were recorded."""
+
+    twin_id: str
+    series: str
+    times_us: Sequence[int]
+    values: Sequence[CanonicalValue]
+
+
+class Writer(ABC):
+    """Writes one export. Its methods are called in the order in which they stand here.
+
+    Attributes:
+        path: The file or folder that it creates, in a folder that it may use for temporary files.
+        source: The state that is exported.
+        counts: How many models, twins, relationships, samples and updates it has written.
+        left_out: What the export lacks. The caller adds to it too.
+        open_files: What must be closed, whether or not the export is finished.
+    """
+
+    holds_samples: ClassVar[bool] = False
+    holds_history: ClassVar[bool] = False
+
+    def __init__(self, path: Path, source: Source) -> None:
+        self.path = path
+        self.source = source
+        self.counts = dict.fromkeys(("models", "twins", "relationships", "samples", "updates"), 0)
+        self.left_out = Counter[Omission]()
+        self.open_files = ExitStack()
+
+    def begin(self, models: Mapping[str, Model]) -> None:  # noqa: B027 - most need no models yet
+        """Takes all registered models, by id."""
+
+    def admit(self, twin: ExportedTwin) -> bool:  # noqa: ARG002 - most formats take every twin
+        """Sees every twin once before any is written; returns whether the format can hold it."""
+        return True
+
+    @abstractmethod
+    def write_models(self, models: Sequence[Model]) -> None:
+        """Writes the models, each after those that it needs."""
+
+    @abstractmethod
+    def write_twins(self, twins: Iterable[ExportedTwin]) -> None:
+        """Writes the admitted twins, which come in the order of their ids."""
+
+    @abstractmethod
+    def write_relationships(self, relationships: Iterable[ExportedRelationship]) -> None:
+        """Writes the relationships, which come ordered by source, name and target."""
+
+    def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
+        """Adds samples, if it `holds_samples`. They come ordered by twin, hour and series."""
+        raise NotImplementedError
+
+    def write_update(self, update: Mapping[str, Any]) -> None:
+        """Adds the JSON of an update, if it `holds_history`."""
+        raise NotImplementedError
+
+    @abstractmethod
+    def finish(self) -> None:
+        """Completes the file."""
+
+    def description(self) -> dict[str, Any]:
+        """Returns the JSON that says what the export is, once everything else is written."""
+        return description_of(self.source, self.counts, self.left_out)
