@@ -1,24 +1,135 @@
-"""The text of a cell in the tables that twinledger writes."""
+"""What the text of one cell may mean, and how twinledger writes a value so that it means one."""
 
 import json
+import math
 import re
-from typing import Final
+from contextlib import suppress
+from enum import Enum, auto
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue
 
-_DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
+BOOLEANS: Final = {
+    **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
+    **dict.fromkeys(("false", "falsch", "faux", "falso"), False),
+}
+"""As programs and spreadsheets write them. Words such as on and yes stay texts."""
+GAPS: Final = frozenset({"", "nan", "-nan", "null", "n/a", "#n/a", "#nv", "<na>", "nat", "\\n"})
+"""In lower case. They mark a gap among texts too."""
+GAPS_AMONG_NUMBERS: Final = GAPS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
+SHEET_ERROR: Final = re.compile(r"#(DIV/0!|VALUE!|WERT!|REF!|BEZUG!|NAME\?|NUM!|NULL!|[A-Z_]+!)")
+
+_NUMBER: Final = re.compile(
+    r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
+    r" ?(?P<unit>(?:[^\W\d_]|[%°‰€$£℃])[^\s]{0,11}(?: [A-Z])?)?",
+)
+_WITH_MARK: Final = {
+    ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
+    ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
+}
+_PLAIN: Final = str.maketrans(
+    "\u2212\u2019\u00a0\u202f\u2009" + "".join(map(chr, range(0xFF10, 0xFF1A))), "-'   0123456789"
+)
+_WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
+_NUMERAL_CHARACTERS_MAX: Final = 400
+_INFINITE: Final = re.compile(r"(?i)[+-]?(inf|infinity|∞)")
 _BEFORE_FORMULA: Final = re.compile(r";(?= *[=+\-@])")
 """A spreadsheet that splits at semicolons would begin a cell here, whatever the quotes say."""
 _WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
+
+
+class Kind(Enum):
+    """What a cell holds, judged without its neighbours."""
+
+    NUMBER = auto()
+    BOOLEAN = auto()
+    JSON = auto()
+    """A text in JSON's quotes, a list or an object; or bytes."""
+    WORD = auto()
+
+
+class Numeral(NamedTuple):
+    """A number as it is written.
+
+    Attributes:
+        digits: Its sign, digits and marks.
+        exponent: Such as "e-5", or empty.
+        unit: What follows it, such as "bar", or empty.
+        marks: The decimal marks with which it is a number: ".", "," or both.
+    """
+
+    digits: str
+    exponent: str
+    unit: str
+    marks: str
+
+    def value(self, mark: str) -> int | float:
+        """Returns the number, given one of its `marks`."""
+        text = self.digits.translate(_WITH_POINT[mark]) + self.exponent
+        return float(text) if self.exponent or "." in text else int(text)
+
+
+def numeral_of(text: str) -> Numeral | None:
+    """Returns the number in a text without outer spaces, if it is one."""
+    if len(text) > _NUMERAL_CHARACTERS_MAX:
+        return None
+    if not (match := _NUMBER.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
+        return None
+    digits, exponent, unit = match.groups("")
+    marks = "".join(mark for mark, form in _WITH_MARK.items() if form.fullmatch(digits))
+    return Numeral(digits, exponent, unit, marks) if marks else None
+
+
+def kind_of(cell: object) -> Kind:
+    """Returns the kind of a cell that is no gap and has no outer spaces."""
+    if isinstance(cell, bool):
+        return Kind.BOOLEAN
+    if not isinstance(cell, str):
+        return Kind.NUMBER if isinstance(cell, int | float) else Kind.JSON
+    if numeral_of(cell) or _INFINITE.fullmatch(cell):
+        return Kind.NUMBER
+    if cell.lower() in BOOLEANS:
+        return Kind.BOOLEAN
+    if cell.startswith(('"', "[", "{")):
+        with suppress(ValueError, RecursionError):
+            json.loads(cell, parse_int=str)  # only the syntax matters here
+            return Kind.JSON
+    return Kind.WORD
+
+
+def written(cell: object) -> str:
+    """Returns a cell as a text without outer spaces. A typed 101.0 is 101."""
+    if isinstance(cell, str):
+        return cell.strip()
+    if isinstance(cell, float):
+        return "" if math.isnan(cell) else repr(cell).removesuffix(".0")
+    if isinstance(cell, bytes):
+        return cell.decode(errors="backslashreplace")
+    return json.dumps(cell)
+
+
+def name_in(cell: object) -> str:
+    """Returns the name of a twin or a series in a cell, which may be in JSON's quotes."""
+    text = written(cell)
+    return str(json.loads(text)) if text[:1] == '"' and kind_of(text) is Kind.JSON else text
+
+
+def json_value(text: str) -> Any:
+    """Returns the value of a cell of JSON, or raises as ``json_form`` does."""
+    return json_form.value_from_json(json_form.parse(text))
 
 
 def cell_text(value: CanonicalValue, among_numbers: bool) -> str:
     """Returns a value in ASCII, as it is read again. The caller adds the quotes of CSV."""
     if type(value) in (int, float):
         return repr(value)
-    is_word = isinstance(value, str) and _WORD.fullmatch(value) and not _DOUBLE.fullmatch(value)
-    if is_word and not among_numbers and value not in ("true", "false", "null"):
-        return str(value)
+    if isinstance(value, str) and not among_numbers and _is_plain_word(value):
+        return value
     # As JSON, another member's text cannot pass for a number or for a spreadsheet's formula.
     return _BEFORE_FORMULA.sub(r"\\u003b", json.dumps(json_form.value_to_json(value)))
+
+
+def _is_plain_word(text: str) -> bool:
+    is_word = bool(_WORD.fullmatch(text)) and kind_of(text) is Kind.WORD
+    return is_word and text.lower() not in GAPS_AMONG_NUMBERS

@@ -1,0 +1,202 @@
+"""Opens CSV and TSV files, with Python's own libraries only."""
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import chain, islice, repeat
+from pathlib import Path
+from typing import Final, TextIO
+
+from twinledger.exchange.tables.dates import looks_like_time
+from twinledger.exchange.tables.encodings import ASSUMED, LINE_CHARACTERS_MAX, encoding_of
+from twinledger.exchange.tables.header import HEAD_ROWS, Heading, find_heading, names_a_column
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import (
+    CELL_CHARACTERS_MAX,
+    Block,
+    Row,
+    Table,
+    check_width,
+    quoted,
+)
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+
+_BLOCK_CHARACTERS: Final = 2**20
+_HEAD_CHARACTERS: Final = 2**18
+_SEPARATORS: Final = ("\t", ";", ",", "|")
+"""The first wins a tie: a comma between semicolons is a decimal mark more often than not."""
+_BY_NAME: Final = {"tab": "\t", "\\t": "\t", "space": " ", "comma": ",", "semicolon": ";"}
+_STATED: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
+_OTHER_FORMAT: Final = re.compile(r'(?i)\s*(<\?xml|<!doctype|<html|<table|\{\s*"|\[\s*\{|%PDF-)')
+_WEIGHT_OF_HEADER: Final = 5
+
+
+def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
+    """Finds the encoding, the separator and the header of a text file."""
+    encoding = encoding_of(path, name, mapping.encoding)
+    with path.open(encoding=encoding, newline="") as file:
+        start = file.readlines(_HEAD_CHARACTERS)[:HEAD_ROWS]
+    if _OTHER_FORMAT.match("".join(start[:5])):
+        detail = f"{name} is not CSV, xlsx or Parquet: it begins with {quoted(start[0])}"
+        raise LedgerError(Code.FILE_UNREADABLE, detail)
+    stated = _STATED.fullmatch(start[0]) if start else None
+    separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))
+    text = _Text(path, name, encoding, separator)
+    head = text.head(1 if stated else 0, mapping.header_row or 0)
+    heading = find_heading(name, head, mapping)
+    check_width(name, len(heading.header))
+    remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
+    remarks.append("separator tab" if separator == "\t" else f'separator "{separator}"')
+    table = heading.table(name, lambda: text.blocks(heading), remarks)
+    table.separator = separator
+    table.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
+    if not text.has_last_line_end():
+        table.notes.append("its last line has no line end; check that the file is complete")
+    return table
+
+
+def _given(mapping: TableMapping) -> str | None:
+    separator = mapping.separator and _BY_NAME.get(mapping.separator.lower(), mapping.separator)
+    if separator and (len(separator) != 1 or separator in '"\r\n'):
+        detail = f"--separator takes one character, tab or space, not {quoted(separator)}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return separator
+
+
+def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
+    """Returns the separator that gives the most rows of one width, with times and a header."""
+
+    def score(separator: str) -> int:
+        rows: list[list[str]] = []
+        with suppress(csv.Error):  # it is reported when the file is read
+            rows.extend(csv.reader(lines, delimiter=separator, skipinitialspace=True))
+        rows = [each[:100] for each in rows if len(each) > 1]
+        return (
+            max(Counter(map(len, rows)).values(), default=0)
+            + sum(any(map(looks_like_time, each)) for each in rows)
+            + _WEIGHT_OF_HEADER * any(names_a_column(each, mapping) for each in rows)
+        )
+
+    scores = {each: score(each) for each in _SEPARATORS}
+    return max(scores, key=scores.__getitem__) if any(scores.values()) else ","
+
+
+@dataclass(frozen=True, slots=True)
+class _Text:
+    """A text file whose lines are known to be bounded."""
+
+    path: Path
+    name: str
+    encoding: str
+    separator: str
+
+    def head(self, lines_skipped: int, header_line: int) -> list[Row]:
+        """Returns the first rows that are not empty, from a header on if its line is known."""
+        head: list[Row] = []
+        size = 0
+        line = lines_skipped
+        with self._opened(line) as file:
+            while first := file.readline():
+                (row,), line = self._parsed([first], file, line)
+                if row[0] >= header_line and any(map(str.strip, row[1])):
+                    check_width(self.name, len(row[1]))
+                    head.append(row)
+                    size += sum(map(len, row[1])) + len(row[1])
+                if len(head) == HEAD_ROWS or size > LINE_CHARACTERS_MAX:
+                    break
+        return head
+
+    def has_last_line_end(self) -> bool:
+        with self.path.open("rb") as file:
+            file.seek(max(0, self.path.stat().st_size - 4))
+            return file.read().rstrip(b"\0").endswith((b"\n", b"\r"))
+
+    def blocks(self, heading: Heading) -> Iterator[Block]:
+        width, line = len(heading.header), heading.first_line - 1
+        with errors_naming(Path(self.name), Code.FILE_UNREADABLE), self._opened(line) as file:
+            while lines := file.readlines(_BLOCK_CHARACTERS):
+                if columns := self._split(lines, width):
+                    yield Block(range(line + 1, line + 1 + len(lines)), columns)
+                    line += len(lines)
+                else:
+                    rows, line = self._parsed(lines, file, line)
+                    yield self._block(rows, heading, is_cut=lines[-1][-1] not in "\r\n")
+
+    def _opened(self, lines_skipped: int) -> TextIO:
+        file = self.path.open(encoding=self.encoding, newline="")
+        for _ in islice(iter(file.readline, ""), lines_skipped):
+            pass
+        return file
+
+    def _split(self, lines: list[str], width: int) -> list[list[str]] | None:
+        """Returns the columns of lines without quotes or faults. It takes half the time of csv."""
+        separator, text = self.separator, "".join(lines)
+        if '"' in text or separator == " " or max(map(len, lines)) > CELL_CHARACTERS_MAX:
+            return None
+        if set(map(str.count, lines, repeat(separator))) != {width - 1}:
+            return None
+        if "\r" in text:
+            text = text.replace("\r\n", "\n").replace("\r", "\n")
+        if f"\n{separator * (width - 1)}\n" in f"\n{text}\n":
+            return None
+        cells = text.removesuffix("\n").replace("\n", separator).split(separator)
+        return [cells[index::width] for index in range(width)]
+
+    def _parsed(self, lines: list[str], file: TextIO, line: int) -> tuple[list[Row], int]:
+        """Returns the rows that begin in these lines, and the number of the last line read."""
+        rows: list[Row] = []
+        source = chain(lines, self._rest_of_row(file, line))
+        reader = csv.reader(source, delimiter=self.separator, skipinitialspace=True, strict=True)
+        done = 0
+        try:
+            while done < len(lines):
+                rows.append((line + done + 1, next(reader)))
+                done = reader.line_num
+        except csv.Error as error:
+            raise self._damage(error, line + done + 1) from None
+        return rows, line + done
+
+    def _rest_of_row(self, file: TextIO, line: int) -> Iterator[str]:
+        size = 0
+        while text := file.readline():
+            if (size := size + len(text)) > LINE_CHARACTERS_MAX:
+                detail = f"{self.name}: a row after line {line} has more than the limit of"
+                raise LedgerError(
+                    Code.FILE_TOO_LARGE, f"{detail} {LINE_CHARACTERS_MAX:,} characters"
+                )
+            yield text
+
+    def _damage(self, error: csv.Error, line: int) -> LedgerError:
+        code, cause = Code.FILE_UNREADABLE, f"a quote is misplaced ({error})"
+        if "field limit" in str(error):
+            code = Code.FILE_TOO_LARGE
+            cause = (
+                f"a cell has more than the limit of {CELL_CHARACTERS_MAX:,} characters, or its"
+                " quote is never closed"
+            )
+        elif "end of data" in str(error):
+            cause = "a quote is never closed; the file may be truncated"
+        return LedgerError(code, f"{self.name}, line {line}: {cause}")
+
+    def _block(self, rows: list[Row], heading: Heading, *, is_cut: bool) -> Block:
+        width = len(heading.header)
+        fitting: list[Row] = []
+        misfits: list[Row] = []
+        for line, cells in rows:
+            if not any(map(str.strip, cells)):
+                continue
+            if len(cells) == width:
+                fitting.append((line, cells))
+            elif len(cells) == heading.written_width and not any(map(str.strip, cells[width:])):
+                fitting.append((line, [*cells, *[""] * width][:width]))
+            else:
+                check_width(self.name, len(cells))
+                misfits.append((line, cells))
+        if is_cut and misfits and misfits[-1] == rows[-1] and 1 < len(rows[-1][1]) < width:
+            detail = f"{self.name}, line {rows[-1][0]}: the file ends in the middle of a row"
+            raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; it may be truncated")
+        return Block.of(fitting, width, misfits)

@@ -1,0 +1,342 @@
+"""Decides what each column of a table of samples is for."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, written
+from twinledger.exchange.tables.dates import CLOCK, date_in, looks_like_time
+from twinledger.exchange.tables.header import HEAD_ROWS, TIME_HEADER
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
+
+_ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
+_MIRROR_HEADER: Final = ["time", "time_us", "value"]
+
+
+@dataclass(slots=True)
+class Layout:
+    """The columns of a table of samples, by index.
+
+    Attributes:
+        times: The time, or its parts.
+        values: The series' name for each column of values. A long table has one such column.
+        twin: The column with each row's twin.
+        series: The column with each row's series or tag, which makes the table long.
+        quality: The column with each row's quality.
+        unit: In a long table, the column with each row's unit.
+        unused: The columns that are left out although no option says so.
+        notes: Sentences about the other columns that are left out.
+    """
+
+    times: list[int] = field(default_factory=list)
+    values: dict[int, str] = field(default_factory=dict)
+    twin: int | None = None
+    series: int | None = None
+    quality: int | None = None
+    unit: int | None = None
+    unused: list[int] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+class Columns:
+    """Hands out each column of a table once.
+
+    Attributes:
+        free: The columns that have no purpose yet.
+        notes: Sentences about columns that are left out.
+    """
+
+    def __init__(self, table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> None:
+        self._table, self._first, self._mapping, self._doubts = table, first, mapping, doubts
+        self.free = dict.fromkeys(range(len(table.header)))
+        ignored = [self.take(each, "--ignore") for each in mapping.ignore]
+        self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
+
+    def take(self, wanted: str, option: str) -> int:
+        """Returns the column that an option names."""
+        index = self._table.index(wanted, option)
+        self.free.pop(index, None)
+        return index
+
+    def take_optional(self, wanted: str | None, option: str) -> int | None:
+        """Returns the column that an option names, if it is given."""
+        return None if wanted is None else self.take(wanted, option)
+
+    def take_usual(self, *names: str) -> int | None:
+        """Returns the free column with the first of these headers that there is."""
+        for name in names:
+            matches = [each for each in self.free if folded(self._table.header[each]) == name]
+            if len(matches) == 1:
+                del self.free[matches[0]]
+                return matches[0]
+        return None
+
+    def take_chosen(self) -> dict[int, str]:
+        """Returns the columns that --column names, with their new names."""
+        chosen = {}
+        for text in self._mapping.column:
+            # Headers and names may both contain "=".
+            cuts = [len(text), *(each.start() for each in re.finditer("=", text))]
+            cut = next((at for at in cuts if at and self._table.find(text[:at]) is not None), None)
+            index = self.take(text[:cut], "--column")
+            chosen[index] = text[len(text[:cut]) + 1 :] or self._table.header[index]
+        return chosen
+
+    def take_rest(self, chosen: dict[int, str]) -> dict[int, str]:
+        """Returns the names of the chosen columns, or else of all free ones that have values."""
+        if chosen and self.free:
+            self.notes.append(f"columns left out: {self._table.labels(self.free)}")
+            self.free.clear()
+        for index in [] if chosen else list(self.free):
+            name, cells = self._table.header[index], self.cells(index)
+            if (
+                index == 0
+                and _ROW_NUMBERS.fullmatch(name)
+                and cells
+                and all(map(str.isdecimal, cells))
+            ):
+                self.notes.append("column 1 is taken for row numbers, and left out")
+                del self.free[index]
+            elif name or cells:
+                chosen[index] = name
+                del self.free[index]
+        return chosen
+
+    def check_names(self, names: dict[int, str]) -> None:
+        """Adds a doubt for each column without a name of its own."""
+        seen: dict[str, int] = {}
+        for index, name in names.items():
+            number = index + 1
+            advice = f"add --ignore {number}, or choose columns as in --column {number}=NAME"
+            if not name:
+                self._doubts.add(f"column {number} has no name: {advice}", topic="no name")
+            elif (other := seen.setdefault(name, number)) != number:
+                sentence = f"columns {other} and {number} are both called {quoted(name)}"
+                self._doubts.add(f"{sentence}: {advice}")
+
+    def cells(self, index: int) -> list[str]:
+        """Returns the first cells of a column that are no gaps."""
+        texts = map(
+            written,
+            self._first.columns[index][: min(HEAD_ROWS, 50_000 // len(self._first.columns))],
+        )
+        return [each for each in texts if each.lower() not in GAPS_AMONG_NUMBERS]
+
+    def mostly(self, test: Callable[[str], Any], among: Iterable[int]) -> list[int]:
+        """Returns the columns in which at least half of the first cells pass a test."""
+        columns = ((index, self.cells(index)) for index in among)
+        return [
+            i
+            for i, cells in columns
+            if cells and 2 * sum(map(bool, map(test, cells))) >= len(cells)
+        ]
+
+
+def is_from_mirror(table: Table) -> bool:
+    """Returns whether a table is the mirror's export of a series."""
+    return list(table.header[: len(_MIRROR_HEADER)]) == _MIRROR_HEADER
+
+
+def find_layout(
+    table: Table, first: Block, mapping: TableMapping, doubts: Doubts, one_series: str | None
+) -> Layout:
+    """Returns the layout, given the first block. It is incomplete if there are doubts.
+
+    `one_series` is the name of the only series that is wanted.
+    """
+    columns = Columns(table, first, mapping, doubts)
+    layout = Layout(
+        times=[columns.take(each, "--time") for each in mapping.time],
+        twin=columns.take_optional(mapping.twin_column, "--twin-column"),
+        series=columns.take_optional(mapping.series_column, "--series-column"),
+        quality=columns.take_optional(mapping.quality, "--quality"),
+        notes=columns.notes,
+    )
+    value = columns.take_optional(mapping.value_column, "--value-column")
+    chosen = columns.take_chosen() | ({} if value is None else {value: table.header[value]})
+    layout.times = layout.times or _take_times(table, columns, mapping, doubts)
+    if not layout.times:
+        return layout
+    if one_series is None or len(table.header) > len(("time", "value")):
+        _take_usual(table, columns, mapping, layout, chosen)
+        _check_quality(table, columns, mapping, layout, doubts)
+    if layout.series is not None:
+        _take_long_values(table, columns, layout, chosen, doubts)
+    else:
+        _take_wide_values(table, columns, layout, chosen, one_series)
+        if not mapping.column and not mapping.value_column:
+            _check_not_long(table, first, columns, layout, doubts)
+        _name_series(table, columns, mapping, layout, doubts, one_series)
+    if one_series is None:
+        _check_twin(table, mapping, layout, doubts)
+    layout.unused += columns.free
+    return layout
+
+
+def _take_times(table: Table, columns: Columns, mapping: TableMapping, doubts: Doubts) -> list[int]:
+    named = [each for each in columns.free if TIME_HEADER.fullmatch(folded(table.header[each]))]
+    dates = columns.mostly(looks_like_time, columns.free)
+    clocks = columns.mostly(CLOCK.fullmatch, columns.free)
+    times = [each for each in dates if each in named] or dates or named
+    if is_from_mirror(table):
+        times = [0]
+    elif not times and 0 in columns.free:
+        long_numbers = columns.mostly(re.compile(r"\d{8,}(\.\d+)?").fullmatch, [0])
+        times = [0] if mapping.time_format or long_numbers or not any(table.header) else []
+    if len(times) == 1 and dates and all(map(_is_day, columns.cells(times[0]))):
+        # The time of day must not be taken for a series, or all samples would be at midnight.
+        times += (
+            [each for each in clocks if each in named]
+            or clocks
+            or [it for it in named if it not in times]
+        )
+        is_clear = len(times) == 1 or (len(times) == len(("date", "clock")) and times[1] in clocks)
+    else:
+        is_clear = len(times) == 1
+    if not times:
+        doubts.add(
+            f"there is no time column among {table.labels(columns.free)}: add --time COL with"
+            " --time-format; a register of twins needs --id COL"
+        )
+    elif not is_clear:
+        doubts.add(
+            f"the time may be in the columns {table.labels(times)}: add --time COL, or twice for a"
+            " date and a time of day; a register of twins needs --id COL"
+        )
+        return []
+    for each in times:
+        columns.free.pop(each, None)
+    return times
+
+
+def _is_day(text: str) -> bool:
+    return bool(re.fullmatch(r"([T ]00?:00(:00(\.0+)?)?)?", text.removeprefix(date_in(text))))
+
+
+def _take_usual(
+    table: Table, columns: Columns, mapping: TableMapping, layout: Layout, chosen: dict[int, str]
+) -> None:
+    """Takes the columns that their headers explain."""
+    if layout.twin is None:
+        layout.twin = columns.take_usual("twin", "twin id")
+    has_value = mapping.value_column or any(
+        folded(table.header[i]) == "value" for i in columns.free
+    )
+    if layout.series is None and (has_value or chosen):
+        layout.series = columns.take_usual("series", "tag", "tagname", "tag name")
+    if not chosen and (layout.series is not None or is_from_mirror(table)):
+        value = columns.take_usual("value")
+        chosen.update({} if value is None else {value: table.header[value]})
+
+
+def _check_quality(
+    table: Table, columns: Columns, mapping: TableMapping, layout: Layout, doubts: Doubts
+) -> None:
+    if layout.quality is None and (layout.series is not None or not mapping.column):
+        layout.quality = columns.take_usual("quality")
+    if layout.quality is not None and not mapping.good:
+        label = table.label(layout.quality)
+        qualities = listed(map(quoted, dict.fromkeys(columns.cells(layout.quality))))
+        doubts.add(
+            f"the column {label} has the qualities {qualities}: add --quality {label} --good VALUE,"
+            f" or --ignore {label}"
+        )
+    elif layout.quality is None and mapping.good:
+        doubts.add("--good needs the column of qualities: add --quality COL")
+
+
+def _take_long_values(
+    table: Table, columns: Columns, layout: Layout, chosen: dict[int, str], doubts: Doubts
+) -> None:
+    units = [
+        each for each in columns.free if folded(table.header[each]) in ("unit", "units", "uom")
+    ]
+    layout.unit = units[0] if units else None
+    candidates = list(chosen) or [
+        each for each in columns.free if each not in units and columns.cells(each)
+    ]
+    if len(candidates) == 1:
+        layout.values = {candidates[0]: ""}
+        columns.free.pop(candidates[0], None)
+    else:
+        doubts.add(f"add --value-column with one of the columns {table.labels(candidates)}")
+
+
+def _take_wide_values(
+    table: Table, columns: Columns, layout: Layout, chosen: dict[int, str], one_series: str | None
+) -> None:
+    if one_series is not None and not chosen:
+        index = columns.take_usual(folded(one_series), "value")
+        chosen = {} if index is None else {index: one_series}
+    if not chosen and len(columns.free) > 1:
+        layout.unused = columns.mostly(looks_like_time, columns.free)
+        for each in layout.unused:
+            del columns.free[each]
+    layout.values = columns.take_rest(chosen)
+
+
+def _check_not_long(
+    table: Table, first: Block, columns: Columns, layout: Layout, doubts: Doubts
+) -> None:
+    """Adds a doubt if a column may say what each row measures, so that the rows are no series."""
+    others = set(range(len(table.header))) - {*layout.times, layout.twin, layout.quality}
+    if len(others) < len(("name", "value")) or is_from_mirror(table):
+        return
+    identifying = [*layout.times, *([] if layout.twin is None else [layout.twin])]
+    rows = list(zip(*(first.columns[each] for each in identifying), strict=True))
+    shared = sum(count for count in Counter(rows).values() if count > 1)
+    names = columns.mostly(
+        lambda it: kind_of(it) is Kind.WORD and not looks_like_time(it), sorted(others)
+    )
+    has_value = any(folded(table.header[each]) == "value" for each in others)
+    if (names and has_value and len(layout.values) > 1) or (names and 2 * shared > len(rows)):
+        doubts.add(
+            f"the columns {table.labels(names)} may say what each row measures: add --series-column"
+            " COL, --twin-column COL and --value-column COL as needed, or choose the series with"
+            " --column COL",
+            topic="no name",
+        )
+
+
+def _name_series(
+    table: Table,
+    columns: Columns,
+    mapping: TableMapping,
+    layout: Layout,
+    doubts: Doubts,
+    one_series: str | None,
+) -> None:
+    name = mapping.series if one_series is None else one_series
+    if not layout.values and one_series is None:
+        doubts.add("there is no column of values: check --separator")
+    elif name is None:
+        if len(layout.values) == 1 and not any(layout.values.values()):
+            doubts.add("the column of values has no name: add --series NAME")
+        else:
+            columns.check_names(layout.values)
+    elif len(layout.values) > 1:
+        sentence = f"one series cannot take the columns {table.labels(layout.values)}"
+        doubts.add(f"{sentence}: choose one with --column COL")
+    else:
+        layout.values = dict.fromkeys(layout.values, name)
+
+
+def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Doubts) -> None:
+    if layout.twin is None and not mapping.twin and not mapping.tags:
+        doubts.add(
+            "nothing says whose samples these are: add --twin NAME, --twin-column COL or --tags"
+            " FILE; a register of twins needs --id COL"
+        )
+    for option, is_given, column in (
+        ("--twin", mapping.twin, layout.twin),
+        ("--tags", mapping.tags, layout.twin),
+        ("--series", mapping.series, layout.series),
+    ):
+        if is_given and column is not None:
+            label = table.label(column)
+            doubts.add(f"{option} contradicts the column {label}: drop it, or add --ignore {label}")
+    if mapping.twin and mapping.tags:
+        doubts.add("--twin contradicts --tags, which names each tag's twin: drop one of them")

@@ -1,0 +1,279 @@
+"""Turns a wide or long table into samples."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from itertools import chain, compress
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
+from twinledger.exchange.tables.cells import Kind, cell_text, name_in, written
+from twinledger.exchange.tables.layout import find_layout, is_from_mirror
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import (
+    Block,
+    Doubts,
+    Table,
+    argument,
+    first_block,
+    listed,
+    quoted,
+    unused_cells,
+)
+from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
+from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+SERIES_MAX: Final = 1_000_000
+NO_NAME: Final = "rows that name no twin or no series"
+_OWN_HEADERS: Final = (["time", "value"], ["time", "twin", "series", "value"])
+_OWN_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z")
+_MIRROR_GUARD: Final = re.compile(
+    r"(?:^|(?<=[;\t\r\n]))'(?=[\s\"]*[=+\-@\uff1d\uff0b\uff0d\uff20])"
+)
+"""The apostrophe with which the mirror keeps a text from running as a formula."""
+_NAMED_MAX: Final = 10
+
+Tags: TypeAlias = Mapping[str, tuple[str, str]]
+"""The twin and the series of each tag."""
+
+
+class _Key(NamedTuple):
+    """A series as the table names it: with tags, the series is a tag and the twin is empty."""
+
+    twin: str
+    series: str
+    column: int
+
+
+class SampleReader:
+    """Reads a table of samples once.
+
+    Attributes:
+        layout: What its columns are for.
+        times: The reader of its times.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        mapping: TableMapping,
+        tags: Tags | None = None,
+        one_series: str | None = None,
+    ) -> None:
+        """With `one_series`, reads the table as `twin record` does for the series of this name."""
+        self._table, self._mapping, self._tags = table, mapping, tags
+        self._is_one_series = one_series is not None
+        self._doubts = doubts = Doubts(table.name)
+        first = first_block(table)
+        self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
+        if not layout.times:
+            raise doubts.error()
+        self.times = TimeReader(
+            table, layout.times, mapping, doubts, self._row_keys, is_one_series=self._is_one_series
+        )
+        is_own = list(table.header) in _OWN_HEADERS and table.separator == ","
+        is_own = is_own and all(map(_OWN_TIME.fullmatch, first.columns[0][:100]))
+        style = Style.EXACT if is_own or self._is_one_series else Style.SAMPLES
+        self._values = ValueReader(table, mapping, style, doubts, self._all_cells, self._subject)
+        self._forced = self._forced_kinds()
+        self._good = {each.strip().casefold() for each in mapping.good}
+        self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
+        self._keys: set[_Key] = set()
+        self._units: dict[_Key, str] = {}
+        self._unlisted: set[str] = set()
+        self._bad_qualities: Counter[str] = Counter()
+
+    def records(self) -> Iterator[Record]:
+        """Yields the samples, and then the notes on how they were read.
+
+        Raises:
+            LedgerError: FILE_AMBIGUOUS, perhaps after some records.
+        """
+        example, has_times = None, False
+        for block in self._table.blocks():
+            times = self.times.read(block)
+            has_times = has_times or self._check_times(block, times)
+            records = list(self._records_of(block, times))
+            self._doubts.stop_if_any()
+            example = example or self._example(records)
+            yield from records
+        self._doubts.stop_if_any()
+        yield from map(Note, self._notes(example))
+
+    def _check_times(self, block: Block, times: Times) -> bool:
+        """Returns whether a row has a time. Many rows without one need an option, not refusals."""
+        causes = [cause for cause, _ in times.faults.values()]
+        if len(block.lines) > 1 and causes.count(NO_TIME) == len(block.lines):
+            self._doubts.add(
+                f"{quoted(times.faults[0][1])} is not a time in a known form: add --time COL, or"
+                " --time-format with a pattern such as '%d.%m.%Y %H:%M'",
+                topic="--time-format",
+                line=block.lines[0],
+            )
+        return len(causes) < len(block.lines)
+
+    def _records_of(self, block: Block, times: Times) -> Iterator[Record]:
+        table, times_us = self._table, times.times_us
+        yield from table.misfits(block)
+        yield from unused_cells(table, block, self.layout.unused)
+        keep = self._good_rows(block)
+        if keep is not None and self.layout.quality is not None:
+            bad = compress(block.columns[self.layout.quality], (not each for each in keep))
+            for quality, count in Counter(map(written, bad)).items():
+                is_named = quality in self._bad_qualities or len(self._bad_qualities) < _NAMED_MAX
+                self._bad_qualities[quality if is_named else "others"] += count
+                yield Gaps(count * len(self.layout.values))
+        for index, (cause, text) in times.faults.items():
+            keep = keep or [True] * len(times_us)
+            row = block.row(index)
+            if keep[index] and any(map(written, row[1])):
+                yield table.refusal(row, cause, quoted(text))
+            keep[index] = False
+        if keep is not None:
+            block, times_us = block.only(keep), list(compress(times_us, keep))
+        for key, rows in self._series_in(block):
+            yield from self._run(key, block, rows, times_us)
+
+    def _good_rows(self, block: Block) -> list[bool] | None:
+        if self.layout.quality is None:
+            return None
+        cells = block.columns[self.layout.quality]
+        is_good = {each: written(each).casefold() in self._good for each in set(cells)}
+        return list(map(is_good.__getitem__, cells))
+
+    def _row_keys(self, block: Block) -> Sequence[Hashable]:
+        """Returns the cells that name each row's twin and series."""
+        empty = [""] * len(block.lines)
+        indexes = (self.layout.twin, self.layout.series)
+        return list(zip(*(empty if i is None else block.columns[i] for i in indexes), strict=True))
+
+    def _series_in(self, block: Block) -> Iterator[tuple[_Key, list[int] | None]]:
+        """Yields each series of a block with the indexes of its rows; None stands for all."""
+        layout, twin = self.layout, self._mapping.twin or ""
+        groups: dict[Any, Any] = {("", ""): None} if block.lines else {}
+        if layout.twin is not None or layout.series is not None:
+            groups = defaultdict(list)
+            for index, cells in enumerate(self._row_keys(block)):
+                groups[cells].append(index)
+        for (twin_cell, series_cell), rows in groups.items():
+            names = self._name_in(twin_cell) or twin, self._name_in(series_cell)
+            for column, series in layout.values.items():
+                key = _Key(names[0], series or names[1], column)
+                self._keys.add(key)
+                yield key, rows
+        if len(self._keys) > SERIES_MAX:
+            detail = f"{self._table.name} has more than the limit of {SERIES_MAX:,} series"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _all_cells(self) -> Iterator[tuple[_Key, Sequence[int], Sequence[Any]]]:
+        for whole in self._table.blocks():
+            keep = self._good_rows(whole)
+            block = whole if keep is None else whole.only(keep)
+            for key, rows in self._series_in(block):
+                if self._tags is None or key.series in self._tags:
+                    yield key, _picked(block.lines, rows), _picked(block.columns[key.column], rows)
+
+    def _forced_kinds(self) -> dict[int | str, Kind]:
+        """Returns the kinds that options give to columns, and in a long table also to series."""
+        forced: dict[int | str, Kind] = {}
+        for option, kind, names in (
+            ("--number", Kind.NUMBER, self._mapping.number),
+            ("--text", Kind.WORD, self._mapping.text),
+        ):
+            for name in names:
+                if name == "*":
+                    forced |= dict.fromkeys(self.layout.values, kind)
+                elif self.layout.series is None:
+                    forced[self._table.index(name, option)] = kind
+                else:
+                    index = self._table.find(name)
+                    forced[index if index is not None and index in self.layout.values else name] = (
+                        kind
+                    )
+        return forced
+
+    def _subject(self, key: _Key) -> Subject:
+        forced = self._forced.get(key.series) or self._forced.get(key.column)
+        if self._is_one_series:
+            return Subject("", forced)
+        is_long = self.layout.series is not None
+        return Subject(argument(key.series) if is_long else self._table.label(key.column), forced)
+
+    def _run(
+        self, key: _Key, block: Block, rows: list[int] | None, times_us: list[int]
+    ) -> Iterator[Record]:
+        cells = _picked(block.columns[key.column], rows)
+        names = key[:2] if self._tags is None else self._tags.get(key.series)
+        if not self._is_one_series and (not key.series or (names and not names[0])):
+            if self.layout.twin is not None or self.layout.series is not None:
+                yield from (self._table.refusal(block.row(i), NO_NAME) for i in rows or ())
+                return
+        elif names is None:
+            yield self._unlisted_tag(key.series, len(cells))
+            return
+        self._check_unit(key, block, rows)
+        values, has_faults = self._values.read(key, cells)
+        times_us, lines = _picked(times_us, rows), _picked(block.lines, rows)
+        if has_faults:
+            keep = [type(each) is not Fault for each in values]
+            faults = [(i, values[i]) for i, is_kept in enumerate(keep) if not is_kept]
+            for index, fault in faults:
+                if fault is not GAP:
+                    row = block.row(index if rows is None else rows[index])
+                    detail = f"{quoted(cells[index])} in {printable(key.series, 100)}"
+                    yield self._table.refusal(row, fault.cause, detail)
+            if gaps := sum(fault is GAP for _, fault in faults):
+                yield Gaps(gaps)
+            times_us, values, lines = (list(compress(it, keep)) for it in (times_us, values, lines))
+            if is_from_mirror(self._table) and self._table.separator:
+                values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]
+        if values and names:
+            yield SampleRun(self._table.name, names[0], names[1], times_us, values, lines)
+
+    def _unlisted_tag(self, tag: str, count: int) -> Loss:
+        if len(self._unlisted) < _NAMED_MAX:
+            self._unlisted.add(tag)
+        which = f"the tag {quoted(tag)}" if tag in self._unlisted else "further tags"
+        return Loss(f"readings of {which}, which the file of tags does not list", count)
+
+    def _check_unit(self, key: _Key, block: Block, rows: list[int] | None) -> None:
+        if self.layout.unit is None:
+            return
+        cells = _picked(block.columns[self.layout.unit], rows)
+        for unit in filter(None, map(written, dict.fromkeys(cells))):
+            if (first := self._units.setdefault(key, unit)) != unit:
+                self._doubts.add(
+                    f"{quoted(key.series)} has the units {quoted(first)} and {quoted(unit)}: convert"
+                    f" its values, or add --ignore {self._table.label(self.layout.unit)}"
+                )
+
+    def _example(self, records: Sequence[Record]) -> str | None:
+        runs = [each for each in records if isinstance(each, SampleRun)]
+        if not runs:
+            return None
+        run = min(runs, key=lambda each: each.lines[0])
+        name = run.series if self._mapping.twin else f"{run.twin}   {run.series}"
+        time, value = Timestamp(run.times_us[0]).isoformat(), cell_text(run.values[0], True)
+        return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value[:100]}"
+
+    def _notes(self, example: str | None) -> Iterator[str]:
+        table = self._table
+        yield from table.summary(self._values.remarks, self.times.remarks())
+        yield from filter(None, [example])
+        notes = list(chain(table.notes, self.layout.notes, self._values.notes))
+        if self._bad_qualities:
+            counts = listed(f"{quoted(it)} ({n:,})" for it, n in self._bad_qualities.most_common())
+            notes.append(f"rows of these qualities are left out as gaps: {counts}")
+        if self.times.has_nanoseconds:
+            notes.append("times are cut to whole microseconds")
+        if self._values.has_nulls:
+            notes.append("null is read as a value; --gap null leaves it out")
+        yield from (f"{table.name}: {each}" for each in notes)
+
+
+def _picked(cells: Sequence[Any], rows: list[int] | None) -> list[Any]:
+    return list(cells) if rows is None else [cells[each] for each in rows]

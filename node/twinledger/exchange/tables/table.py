@@ -1,0 +1,199 @@
+"""A table of any format: a header, and blocks of rows that can be read any number of times."""
+
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import compress
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from twinledger.exchange.records import Loss, Position, Refusal
+from twinledger.exchange.tables.cells import written
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+COLUMNS_MAX: Final = 16_384
+"""As many as a spreadsheet has."""
+CELL_CHARACTERS_MAX: Final = 131_072
+"""The limit of Python's `csv`, which is one for the whole process."""
+BLOCK_CELLS: Final = 100_000
+WRONG_WIDTH: Final = "rows with a wrong number of cells"
+_NAMED_MAX: Final = 8
+
+Row: TypeAlias = tuple[int, Sequence[Any]]
+"""A line's number and its cells."""
+
+
+class Block(NamedTuple):
+    """Some rows of a table, by column. An empty cell is an empty text, and a time is ISO text.
+
+    Attributes:
+        lines: The line of each row.
+        columns: The cells of each column.
+        misfits: The rows with a wrong number of cells, which are not in `columns`.
+    """
+
+    lines: Sequence[int]
+    columns: Sequence[Sequence[Any]]
+    misfits: Sequence[Row] = ()
+
+    @classmethod
+    def of(cls, rows: Sequence[Row], width: int, misfits: Sequence[Row] = ()) -> "Block":
+        """Returns the block of rows that all have this width."""
+        columns = list(zip(*(cells for _, cells in rows), strict=True)) or [()] * width
+        return cls([line for line, _ in rows], columns, misfits)
+
+    def only(self, keep: Sequence[bool]) -> "Block":
+        """Returns the rows for which `keep` is true."""
+        columns = [list(compress(each, keep)) for each in self.columns]
+        return Block(list(compress(self.lines, keep)), columns, self.misfits)
+
+    def row(self, index: int) -> Row:
+        """Returns one row."""
+        return self.lines[index], [each[index] for each in self.columns]
+
+
+@dataclass(slots=True)
+class Table:
+    """An open table.
+
+    Attributes:
+        name: What messages call it.
+        header: The name of each column; an empty text where it has none.
+        blocks: Reads all rows of data from the start.
+        remarks: How its format is read, such as its separator.
+        heading_remarks: What stands above its data, such as "2 title rows".
+        notes: What else its user should know, as sentences.
+        units: The row of units below the header, if there is one.
+        separator: That of a text file; empty for the formats whose cells have types.
+        has_typed_columns: Whether a column of texts is known to be meant as texts.
+        is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
+    """
+
+    name: str
+    header: Sequence[str]
+    blocks: Callable[[], Iterator[Block]]
+    remarks: list[str] = field(default_factory=list)
+    heading_remarks: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    units: Sequence[str] = ()
+    separator: str = ""
+    has_typed_columns: bool = False
+    is_encoding_assumed: bool = False
+
+    def find(self, wanted: str) -> int | None:
+        """Returns the index of a column that is given by its header or its number, if it exists.
+
+        Raises:
+            LedgerError: FILE_AMBIGUOUS if several have this header.
+        """
+        matches = [i for i, each in enumerate(self.header) if each == wanted] or [
+            i for i, each in enumerate(self.header) if each and folded(each) == folded(wanted)
+        ]
+        if len(matches) > 1:
+            numbers = listed(str(each + 1) for each in matches)
+            detail = f"{self.name}: the columns {numbers} are all called {quoted(wanted)}"
+            raise LedgerError(Code.FILE_AMBIGUOUS, f"{detail}; give the number of one instead")
+        if matches:
+            return matches[0]
+        is_number = wanted.isascii() and wanted.isdecimal() and len(wanted) <= len(str(COLUMNS_MAX))
+        return int(wanted) - 1 if is_number and 0 < int(wanted) <= len(self.header) else None
+
+    def index(self, wanted: str, option: str) -> int:
+        """Returns what `find` does, or raises BAD_REQUEST with the columns that there are."""
+        if (index := self.find(wanted)) is None:
+            detail = f"{self.name} has no column {quoted(wanted)} for {option}"
+            columns = self.labels(range(len(self.header)))
+            raise LedgerError(Code.BAD_REQUEST, f"{detail}; it has {columns}")
+        return index
+
+    def label(self, index: int) -> str:
+        """Returns what a user types for a column."""
+        name = self.header[index]
+        return argument(name) if name and self.header.count(name) == 1 else str(index + 1)
+
+    def labels(self, indexes: Iterable[int]) -> str:
+        """Returns some columns for a sentence."""
+        return listed(argument(self.header[each] or str(each + 1)) for each in indexes)
+
+    def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[str]:
+        """Yields the line that says how the table is read, if there is anything to say."""
+        form = ", ".join([*self.remarks, *of_numbers, *self.heading_remarks])
+        if parts := list(filter(None, (form, ", ".join(of_times)))):
+            yield f"{self.name}: {'; '.join(parts)}"
+
+    def refusal(self, row: Row, cause: str, detail: str = "") -> Refusal:
+        """Returns the refusal of a row, or of one of its cells."""
+        return Refusal(Position(self.name, row[0]), cause, detail, list(map(written, row[1])))
+
+    def misfits(self, block: Block) -> Iterator[Refusal]:
+        """Yields a refusal for each row of a block that has a wrong number of cells."""
+        for row in block.misfits:
+            yield self.refusal(row, WRONG_WIDTH, f"{len(row[1])} instead of {len(self.header)}")
+
+
+class Doubts:
+    """Collects what only the user can decide, so that one message names all the options."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._sentences: dict[object, str] = {}
+
+    def add(self, sentence: str, *, topic: object = None, line: int = 0) -> None:
+        """Adds a doubt, unless there is one on this topic."""
+        text = f"line {line}: {sentence}" if line else sentence
+        self._sentences.setdefault(topic or sentence, text)
+
+    def stop_if_any(self) -> None:
+        """Raises FILE_AMBIGUOUS if there is a doubt."""
+        if self._sentences:
+            raise self.error()
+
+    def error(self) -> LedgerError:
+        """Returns the error that states the doubts."""
+        first, *others = self._sentences.values()
+        detail = f"{self._name}{',' if first.startswith('line ') else ':'} {first}"
+        detail += "".join(f". Also, {each}" for each in others[:_NAMED_MAX])
+        if more := len(others[_NAMED_MAX:]):
+            detail += f". There are {more:,} more like these"
+        return LedgerError(Code.FILE_AMBIGUOUS, detail)
+
+
+def check_width(name: str, width: int) -> None:
+    """Raises FILE_TOO_LARGE if a table has too many columns."""
+    if width > COLUMNS_MAX:
+        detail = f"{name} has {width:,} columns; the limit is {COLUMNS_MAX:,}"
+        raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+
+def folded(name: str) -> str:
+    """Returns a header without the differences that people do not mean: case and spaces."""
+    return " ".join(name.replace("_", " ").casefold().split())
+
+
+def quoted(cell: object) -> str:
+    """Returns a cell for a message."""
+    return f"'{printable(written(cell), 60)}'"
+
+
+def argument(name: str) -> str:
+    """Returns a name as it is typed after an option."""
+    return shlex.quote(printable(name, 100))
+
+
+def listed(words: Iterable[str]) -> str:
+    """Returns the first few of some words, and how many more there are."""
+    items = list(words)
+    more = len(items[_NAMED_MAX:])
+    return ", ".join(items[:_NAMED_MAX]) + (f" and {more:,} more" if more else "")
+
+
+def first_block(table: Table) -> Block:
+    """Returns the first block of a table, which is empty if it has no rows."""
+    return next(table.blocks(), None) or Block.of([], len(table.header))
+
+
+def unused_cells(table: Table, block: Block, columns: Iterable[int]) -> Iterator[Loss]:
+    """Yields the loss of the cells in columns that nothing reads."""
+    for index in columns:
+        if count := len(block.lines) - block.columns[index].count(""):
+            yield Loss(f"cells in the column {table.label(index)} of {table.name}", count)

@@ -1,0 +1,373 @@
+"""Reads the values of a series or a property. All cells of one decide together what they are.
+
+Plain numbers are converted at once. The first other cell makes the reader survey the whole table,
+so that no result depends on where a block ends.
+"""
+
+import json
+import math
+import re
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Any, Final, NamedTuple
+
+from twinledger.exchange.tables.cells import (
+    BOOLEANS,
+    GAPS,
+    GAPS_AMONG_NUMBERS,
+    SHEET_ERROR,
+    Kind,
+    Numeral,
+    json_value,
+    kind_of,
+    numeral_of,
+    written,
+)
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+NO_NUMBER: Final = "words among numbers; --gap TEXT leaves one out, and --text reads all as texts"
+NO_BOOLEAN: Final = "words among booleans; --gap TEXT leaves one out, and --text reads all as texts"
+NOT_FINITE: Final = "numbers that are not finite; --gap TEXT leaves one out"
+TOO_LONG: Final = "whole numbers beyond 64 bits; --text reads them as texts"
+ERROR_CELL: Final = "errors of a spreadsheet's formulas; --gap TEXT leaves one out"
+BAD_JSON: Final = "JSON that the ledger cannot store; --text reads it as text"
+
+_MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
+_PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
+_EXPONENT_CODE: Final = re.compile(r"(?m)^ *\d+[eE]\d")
+_PROOF_OF_MARK: Final = {
+    mark: re.compile(rf"(?m)[{mark}](?!\d{{3}} *$)|^[ -]*(0|\d{{4,}})[{mark}]") for mark in ".,"
+}
+"""Finds a mark that cannot separate thousands."""
+_CODE: Final = re.compile(r"0\d+|\d+[eE]\d+|\d{16,}")
+_CODE_IN_REGISTER: Final = re.compile(r"0\d[\d.]*|\d+[eE]\d+|\d{12,}|\d+\.\d+0|\+[\d ]+")
+_PLAIN_MAX: Final = 10**15
+_UNITS_KEPT: Final = 9
+
+
+class Style(Enum):
+    """Who wrote a table, as far as that changes what its cells mean."""
+
+    SAMPLES = auto()
+    REGISTER = auto()
+    """Codes and texts are common, so a few numbers do not make a column numeric."""
+    EXACT = auto()
+    """Written by twinledger, or for `twin record`: JSON means what it says, even among numbers."""
+
+
+class Subject(NamedTuple):
+    """A series or a property.
+
+    Attributes:
+        label: What its user types after --text.
+        forced: NUMBER or WORD, if an option says so.
+    """
+
+    label: str
+    forced: Kind | None = None
+
+
+class Fault(NamedTuple):
+    """Stands for a cell that has no value."""
+
+    cause: str
+
+
+GAP: Final = Fault("")
+
+
+@dataclass(slots=True)
+class _Survey:
+    """What the cells of one subject are. An example is a line and its cell."""
+
+    counts: Counter[Kind] = field(default_factory=Counter)
+    proofs: dict[str, tuple[int, str]] = field(default_factory=dict)
+    """An example for each decimal mark that some number needs."""
+    doubtful: dict[str, tuple[int, str]] = field(default_factory=dict)
+    """An example for each mark that may separate thousands or decimals."""
+    units: dict[str, tuple[int, str]] = field(default_factory=dict)
+    with_unit: int = 0
+    code: tuple[int, str] | None = None
+
+
+class _Reading(NamedTuple):
+    """How the cells of one subject are read."""
+
+    kind: Kind
+    mark: str = "."
+    is_verbatim: bool = False
+
+
+class ValueReader:
+    """Reads cells as values, for any number of subjects."""
+
+    def __init__(
+        self,
+        table: Table,
+        mapping: TableMapping,
+        style: Style,
+        doubts: Doubts,
+        cells: Callable[[], Iterable[tuple[Hashable, Sequence[int], Sequence[Any]]]],
+        subject_of: Callable[[Any], Subject],
+    ) -> None:
+        """Takes `cells`, which reads all cells from the start: a key, lines and cells at a time."""
+        if mapping.decimal is not None and mapping.decimal not in _MARKS:
+            detail = f"--decimal takes point or comma, not {quoted(mapping.decimal)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self._table, self._style, self._doubts = table, style, doubts
+        self._cells, self._subject_of = cells, subject_of
+        self._mark = _MARKS.get(mapping.decimal or "")
+        self._is_point_known = table.separator == ","
+        self._strips_units = mapping.strip_units
+        self._own_gaps = {each.strip().lower() for each in mapping.gap}
+        numerals = [it for it in map(numeral_of, self._own_gaps) if it and not it.unit]
+        self._gap_numbers = {it.value(self._mark_for(it)) for it in numerals}
+        self._quick_gaps = {"", "NaN", "nan", "NULL", *mapping.gap}
+        self._readings: dict[Hashable, _Reading] | None = None
+        self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
+        self.notes: list[str] = []
+        self.has_nulls = False
+
+    def _mark_for(self, numeral: Numeral) -> str:
+        return self._mark if self._mark and self._mark in numeral.marks else numeral.marks[0]
+
+    def read(self, key: Hashable, cells: Sequence[Any]) -> tuple[list[Any], bool]:
+        """Returns the value or the `Fault` of each cell, and whether there may be a fault."""
+        if self._readings is None and self._style is not Style.REGISTER:
+            is_text = self._subject_of(key).forced is Kind.WORD
+            if not is_text and (result := self._numbers(cells, self._mark)):
+                return result
+        if self._readings is None:
+            self._readings = self._survey()
+        reading = self._readings.get(key, _Reading(Kind.NUMBER))
+        if reading.kind is Kind.NUMBER and (result := self._numbers(cells, reading.mark)):
+            return result
+        texts = {cell: self._value(cell, reading) for cell in set(cells) if type(cell) is str}
+        return [texts[it] if type(it) is str else self._value(it, reading) for it in cells], True
+
+    def _numbers(self, cells: Sequence[Any], mark: str | None) -> tuple[list[Any], bool] | None:
+        """Returns what `read` does, if all cells are plain numbers or the commonest gaps."""
+        if (values := self._plain(cells, mark)) is not None:
+            return values, False
+        gaps = self._quick_gaps
+        filled = [each for each in cells if each not in gaps]
+        if len(filled) == len(cells) or (values := self._plain(filled, mark)) is None:
+            return None
+        rest = iter(values)
+        return [GAP if each in gaps else next(rest) for each in cells], True
+
+    def _plain(self, cells: Sequence[Any], mark: str | None) -> list[Any] | None:
+        if not cells:
+            return []
+        if self._table.separator or (types := set(map(type, cells))) == {str}:
+            values = self._plain_texts("\n".join(cells), mark)
+        else:
+            values = list(cells) if types <= {int, float} and not math.isnan(sum(cells)) else None
+        if not values or len(values) != len(cells) or max(values) >= _PLAIN_MAX:
+            return None
+        if min(values) <= -_PLAIN_MAX or (self._gap_numbers and self._gap_numbers & set(values)):
+            return None
+        return values
+
+    def _plain_texts(self, text: str, mark: str | None) -> list[Any] | None:
+        if not text.isascii() or text.encode().translate(None, _PLAIN_BYTES[mark or "."]):
+            return None
+        if ("e" in text or "E" in text) and _has_exponent_code(text):
+            return None
+        if mark is None and not self._is_point_known and "." in text:
+            if not _PROOF_OF_MARK["."].search(text):
+                return None
+            self._is_point_known = True
+        try:
+            # Unlike float(), JSON keeps ints, and refuses 0071, 1_000 and nan.
+            values: list[Any] = json.loads(f"[{text.replace(',', '.').replace(chr(10), ',')}]")
+        except ValueError:
+            return None
+        return values
+
+    def _value(self, cell: Any, reading: _Reading) -> Any:
+        text = written(cell)
+        lower = text.lower()
+        if not text or lower in self._own_gaps:
+            return GAP
+        if reading.is_verbatim:
+            return text
+        if self._style is Style.EXACT and text in ("null", "true", "false"):
+            self.has_nulls |= text == "null"
+            return json.loads(text)
+        gaps_among_texts = () if self._style is Style.EXACT else GAPS
+        if lower in (gaps_among_texts if reading.kind is Kind.WORD else GAPS_AMONG_NUMBERS):
+            return GAP
+        if SHEET_ERROR.fullmatch(text):
+            return Fault(ERROR_CELL)
+        return self._by_kind(text if isinstance(cell, str) else cell, reading)
+
+    def _by_kind(self, cell: Any, reading: _Reading) -> Any:
+        kind = kind_of(cell)
+        if kind is Kind.JSON and (reading.kind is Kind.WORD or self._style is not Style.SAMPLES):
+            try:
+                return json_value(cell) if isinstance(cell, str) else cell
+            except LedgerError:
+                return Fault(BAD_JSON)
+        if reading.kind is Kind.WORD:
+            return written(cell)
+        if kind is not reading.kind:
+            return Fault(NO_NUMBER if reading.kind is Kind.NUMBER else NO_BOOLEAN)
+        return (
+            BOOLEANS[written(cell).lower()] if kind is Kind.BOOLEAN else self._number(cell, reading)
+        )
+
+    def _number(self, cell: Any, reading: _Reading) -> Any:
+        if isinstance(cell, str):
+            if (numeral := numeral_of(cell)) is None:
+                return Fault(NOT_FINITE)
+            if reading.mark not in numeral.marks or (numeral.unit and not self._strips_units):
+                return Fault(NO_NUMBER)
+            cell = numeral.value(reading.mark)
+        if cell in self._gap_numbers:
+            return GAP
+        if isinstance(cell, int):
+            return cell if INT_MIN <= cell <= INT_MAX else Fault(TOO_LONG)
+        return cell if math.isfinite(cell) else Fault(NOT_FINITE)
+
+    def _survey(self) -> dict[Hashable, _Reading]:
+        surveys: dict[Hashable, _Survey] = {}
+        for key, lines, cells in self._cells():
+            self._add(surveys.get(key) or surveys.setdefault(key, _Survey()), lines, cells)
+        subjects = {key: self._subject_of(key) for key in surveys}
+        kinds = {key: self._kind(subjects[key], each) for key, each in surveys.items()}
+        numeric = {key: each for key, each in surveys.items() if kinds[key] is Kind.NUMBER}
+        marks = {mark for each in numeric.values() for mark in each.proofs}
+        readings = {
+            key: _Reading(kind, is_verbatim=subjects[key].forced is Kind.WORD)
+            for key, kind in kinds.items()
+        }
+        for key, survey in numeric.items():
+            self._check_numbers(subjects[key], survey)
+            readings[key] = _Reading(Kind.NUMBER, self._mark or self._mark_of(survey, marks))
+        if not self._mark and any(each.mark == "," for each in readings.values()):
+            self.remarks.append("decimal comma")
+        texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
+        if texts and self._style is Style.SAMPLES:
+            self.notes.append(f"read as texts, which have no totals: {listed(texts)}")
+        units = dict.fromkeys(unit for each in numeric.values() for unit in each.units)
+        if units and self._strips_units:
+            self.notes.append(f"units are removed, and not stored: {listed(map(printable, units))}")
+        return readings
+
+    def _add(self, survey: _Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
+        filled = [each for each in cells if each not in self._quick_gaps]
+        counts: Iterable[tuple[Any, int]]
+        if witness := self._witness(filled):
+            counts = [(witness[0], len(filled))]
+        else:
+            counts = Counter(filled).items()
+        for cell, count in counts:
+            text = written(cell)
+            if text.lower() in GAPS_AMONG_NUMBERS or text.lower() in self._own_gaps:
+                continue
+            if SHEET_ERROR.fullmatch(text):
+                continue
+            survey.counts[kind_of(text if isinstance(cell, str) else cell)] += count
+            if isinstance(cell, str) and (numeral := numeral_of(text)):
+                survey.with_unit += count if numeral.unit else 0
+                self._add_numeral(survey, numeral, lambda it=cell: (lines[cells.index(it)], it))  # type: ignore[misc]
+
+    def _witness(self, cells: Sequence[Any]) -> list[Any]:
+        """Returns the cell that says most about some plain numbers; none if they are not plain."""
+        if self._style is Style.REGISTER or not cells:
+            return []
+        for mark in ".,":
+            if self._plain(cells, mark) is None:
+                continue
+            if not isinstance(cells[0], str):
+                return [cells[0]]
+            text = "\n".join(cells)
+            proof = _PROOF_OF_MARK[mark].search(text)
+            return [cells[text.count("\n", 0, proof.start() if proof else max(0, text.find(mark)))]]
+        return []
+
+    def _add_numeral(
+        self, survey: _Survey, numeral: Numeral, example: Callable[[], tuple[int, str]]
+    ) -> None:
+        digits = numeral.digits
+        # 1.100.200 is more often a version or an address than a number, so it proves nothing.
+        is_proof = len(numeral.marks) == 1 and ("," in digits or digits.count(".") == 1)
+        is_proof |= bool(numeral.exponent) and digits.count(".") + digits.count(",") == 1
+        for mark in ".,":
+            if is_proof and mark == (numeral.marks if len(numeral.marks) == 1 else digits[-4:-3]):
+                survey.proofs[mark] = survey.proofs.get(mark) or example()
+            elif not is_proof and mark in digits:
+                survey.doubtful[mark] = survey.doubtful.get(mark) or example()
+        if numeral.unit and numeral.unit not in survey.units and len(survey.units) < _UNITS_KEPT:
+            survey.units[numeral.unit] = example()
+        code = _CODE_IN_REGISTER if self._style is Style.REGISTER else _CODE
+        if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
+            survey.code = example()
+
+    def _kind(self, subject: Subject, survey: _Survey) -> Kind:
+        numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
+        words = survey.counts[Kind.WORD]
+        if subject.forced:
+            return subject.forced
+        if self._style is Style.REGISTER:
+            # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
+            if words > numbers + booleans or (survey.code and not self._table.separator):
+                return Kind.WORD
+        elif words and survey.with_unit == numbers and not self._strips_units:
+            # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
+            numbers = 0 if words >= numbers or len(survey.units) > 1 else numbers
+        if numbers:
+            return Kind.NUMBER
+        if booleans and booleans >= words and not (words and self._style is Style.EXACT):
+            return Kind.BOOLEAN
+        return Kind.WORD if survey.counts else Kind.NUMBER
+
+    def _check_numbers(self, subject: Subject, survey: _Survey) -> None:
+        label = subject.label
+        text = f"--text {label}".strip()
+        if survey.code and not subject.forced and self._style is not Style.EXACT:
+            line, cell = survey.code
+            sentence = f"{quoted(cell)} may be a code or a number: add {text} or --number {label}"
+            self._doubts.add(sentence, line=line)
+        examples = list(survey.units.values())
+        if len(examples) > 1:
+            (_, first), (line, second) = examples[:2]
+            sentence = f"{quoted(first)} and {quoted(second)} have different units"
+            self._doubts.add(f"{sentence}: convert them in the file, or add {text}", line=line)
+        elif examples and not self._strips_units and not subject.forced:
+            line, cell = examples[0]
+            sentence = f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}"
+            self._doubts.add(sentence, line=line)
+
+    def _mark_of(self, survey: _Survey, marks_in_table: set[str]) -> str:
+        """Returns the decimal mark of one subject, or adds a doubt."""
+        advice = "add --decimal point or --decimal comma"
+        if len(survey.proofs) > 1:
+            (_, first), (line, second) = sorted(survey.proofs.values())
+            sentence = f"{quoted(first)} and {quoted(second)} have different decimal marks"
+            self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
+            return "."
+        marks = marks_in_table | ({"."} if self._table.separator == "," else set())
+        mark = next(iter(survey.proofs), None)
+        for each, (line, cell) in survey.doubtful.items():
+            # Only a subject's own numbers show that a mark separates thousands.
+            is_decimal = mark is None and marks == {each} and cell.count(each) == 1
+            is_clear = is_decimal or (mark and (mark == each or each == "," or "." not in marks))
+            if not is_clear or (mark is None and len(survey.doubtful) > 1):
+                sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
+                self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
+        return mark or next(iter(survey.doubtful), ".")
+
+
+def _has_exponent_code(text: str) -> bool:
+    """Returns whether a line is like 12E3. Programs write a sign after the E."""
+    lower = text.lower()
+    is_unsigned = lower.count("e") > lower.count("e-") + lower.count("e+")
+    return is_unsigned and bool(_EXPONENT_CODE.search(text))

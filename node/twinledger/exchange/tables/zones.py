@@ -1,0 +1,149 @@
+"""Local times: a zone's offsets, and which of the two autumn hours a row belongs to."""
+
+import re
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta, timezone, tzinfo
+from functools import lru_cache
+from itertools import pairwise
+from typing import Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from twinledger.exchange.tables.dates import DAY_US, EPOCH, MICROSECOND, parse_offset
+from twinledger.exchange.tables.table import quoted
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+
+_IN_HEADER: Final = re.compile(
+    r"(?i)(?:(?<![a-z/])((?:utc|gmt)(?: ?[+-]\d\d?(?::?\d\d)?)?)|[(\[]([+-]\d\d:?\d\d))[)\]]?$"
+)
+_REPEATED_ROWS_MAX: Final = 1_000_000
+
+
+class Zone:
+    """A time zone.
+
+    Attributes:
+        name: What messages call it.
+    """
+
+    def __init__(self, name: str) -> None:
+        """Takes a name such as Europe/Berlin or +01:00, or raises BAD_REQUEST."""
+        self.name = name
+        self._zone: tzinfo
+        # CET is an offset after a time, but as a zone it has summer time.
+        if name.upper() != "CET" and (offset_us := parse_offset(name)) is not None:
+            self._zone = timezone(timedelta(microseconds=offset_us))
+        else:
+            try:
+                self._zone = ZoneInfo(name)
+            except (ZoneInfoNotFoundError, ValueError, OSError):
+                detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
+                raise LedgerError(Code.BAD_REQUEST, detail) from None
+        self._steady_offset = lru_cache(maxsize=4096)(self._offset_of_day)
+
+    def offsets(self, clock_us: int) -> tuple[int, int]:
+        """Returns the offsets before and after a change of the clocks at this time.
+
+        They are equal at most times. The first is greater in a repeated hour, and less in a
+        skipped one.
+        """
+        time = EPOCH + clock_us * MICROSECOND
+        first, second = (self._zone.utcoffset(time.replace(fold=each)) for each in (0, 1))
+        return (first or timedelta()) // MICROSECOND, (second or timedelta()) // MICROSECOND
+
+    def steady_offsets(self, clocks_us: Iterable[int]) -> dict[int, int | None]:
+        """Returns the offset on each day of these times; None if the clocks change on it."""
+        return {day: self._steady_offset(day) for day in {each // DAY_US for each in clocks_us}}
+
+    def _offset_of_day(self, day: int) -> int | None:
+        offsets = {*self.offsets(day * DAY_US), *self.offsets((day + 1) * DAY_US - 1)}
+        return offsets.pop() if len(offsets) == 1 else None
+
+
+def zone_in(header: str) -> str | None:
+    """Returns the offset at the end of a header such as "Time (UTC+1)"."""
+    match = _IN_HEADER.search(header)
+    name = match and (match[1] or match[2]).upper()
+    return name if name and parse_offset(name) is not None else None
+
+
+@dataclass(slots=True)
+class _Stretch:
+    """Rows that follow each other and lie in one repeated hour."""
+
+    before_us: int | None
+    lines: list[int] = field(default_factory=list)
+    clocks_us: list[int] = field(default_factory=list)
+
+
+class RepeatedHours:
+    """Decides by the order of the rows whether a repeated time is its first or second pass.
+
+    The clock must jump back exactly once within a series' rows of that hour. For a series with too
+    few rows, it may do so within the rows of all series.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._passes: dict[int, int] = {}
+        self._passes_in_file: dict[int, int] = {}
+        self._last_us: dict[Hashable, int] = {}
+        self._open: dict[Hashable, _Stretch] = {}
+        self._count = 0
+
+    def add(
+        self,
+        keys: Sequence[Hashable],
+        lines: Sequence[int],
+        clocks_us: Sequence[int],
+        repeated: set[int],
+    ) -> None:
+        """Takes the next rows. `keys` name their series, and `repeated` are the doubtful times."""
+        if not repeated and not self._open:
+            self._last_us.update(zip(keys, clocks_us, strict=True))
+            self._last_us.update((None, each) for each in clocks_us[-1:])
+            return
+        for key, line, clock_us in zip(keys, lines, clocks_us, strict=True):
+            self._count += clock_us in repeated
+            for each in (key, None):
+                self._add_row(each, line, clock_us, clock_us in repeated)
+        if self._count > _REPEATED_ROWS_MAX:
+            detail = f"{self._name} has more than {_REPEATED_ROWS_MAX:,} rows in repeated hours"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def passes(self) -> dict[int, int]:
+        """Returns 0 or 1 for each line whose pass is known, after all rows were added."""
+        for key in list(self._open):
+            self._close(key, None)
+        return self._passes_in_file | self._passes
+
+    def _add_row(self, key: Hashable, line: int, clock_us: int, is_repeated: bool) -> None:
+        stretch = self._open.get(key)
+        if stretch and (not is_repeated or abs(clock_us - stretch.clocks_us[0]) > 2 * HOUR_US):
+            self._close(key, clock_us)
+        if is_repeated:
+            stretch = self._open.setdefault(key, _Stretch(self._last_us.get(key)))
+            stretch.lines.append(line)
+            stretch.clocks_us.append(clock_us)
+        self._last_us[key] = clock_us
+
+    def _close(self, key: Hashable, after_us: int | None) -> None:
+        stretch = self._open.pop(key)
+        clocks_us = stretch.clocks_us
+        ends = ((stretch.before_us, clocks_us[0]), (clocks_us[-1], after_us))
+        directions = [1 if b > a else -1 for a, b in ends if a is not None and b is not None]
+        if key is None and directions not in ([1, 1], [-1, -1]):
+            return  # the file is not sorted by time
+        readings = []
+        for direction in set(directions) or {1, -1}:
+            # Rows of different series may share a time; within a series that is the jump.
+            steps = [direction * (b - a) for a, b in pairwise(clocks_us)]
+            jumps = [i for i, step in enumerate(steps) if step < (0 if key is None else 1)]
+            if len(jumps) == 1:
+                readings.append(
+                    [int((i > jumps[0]) == (direction > 0)) for i in range(len(clocks_us))]
+                )
+        if len(readings) == 1:
+            passes = self._passes_in_file if key is None else self._passes
+            passes.update(zip(stretch.lines, readings[0], strict=True))
