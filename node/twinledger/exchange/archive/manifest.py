@@ -51,7 +51,8 @@ class Omission(Enum):
     PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
     UNASKED_HISTORIES = "histories of twins", "add --history to export them"
     PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
-    PRUNED_HISTORIES = "beginnings of histories", _PRUNED
+    PRUNED_HISTORIES = "histories with updates in pruned blocks", _PRUNED
+    NAMED_MODELS = "models of twins with a dtmi: label", "import their DTDL with the archive"
     UNFIT_MODELS = "models", _NO_PLACE
     UNFIT_RELATIONSHIPS = "relationships", _NO_PLACE
     UNFIT_SAMPLES = "samples", _NO_PLACE

@@ -81,13 +81,13 @@ class WorkbookWriter(TableWriter):
                 self._write_text(column, json.dumps(value_to_json(value), ensure_ascii=False))
 
     def _write_text(self, column: int, text: str) -> None:
-        # XlsxWriter takes a text in <r> for raw XML, and XML cannot hold U+FFFE and U+FFFF.
-        if text.startswith(("<r>", '"')) or "\ufffe" in text or "\uffff" in text:
-            text = json.dumps(text)
         if (length := len(text.encode("utf-16-le")) // 2) > CELL_LENGTH_MAX:
             self.left_out[Omission.LONG_CELLS] += 1
             text = f"[left out: {length:,} characters]"
-        self._sheet.write_string(self._row, column, text)
+        if text.startswith("<r>"):  # XlsxWriter would copy it into the sheet as raw XML
+            self._sheet.write_rich_string(self._row, column, text[0], text[1], text[2:])
+        else:
+            self._sheet.write_string(self._row, column, text)
 
     def finish(self) -> None:
         """Writes the sheet `about`, and packs the file."""

@@ -128,7 +128,8 @@ NODE: dict[Code, Entry] = {
     Code.FORMAT_UNKNOWN: Entry(
         "The data was written in a format this version does not know",
         "Start the version that wrote it, or a newer one. Data from before release 1.0 cannot be "
-        "used: found the ledger again, or make a new devnet in another folder.",
+        "used: found the ledger again, or make a new devnet in another folder. From a data folder "
+        "of format 1, scripts/export_format_1.py writes an archive that the new ledger can import.",
         STATE,
     ),
     Code.CONFIG_INVALID: Entry(
