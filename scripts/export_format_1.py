@@ -177,7 +177,7 @@ def write(dump: Path, destination: Destination, *, proven: bool) -> None:
     print(f"Wrote {destination.path} ({', '.join(held)})")
     print(f"from chain {source.chain_id.hex()} at height {source.height}")
     for each in left_out_of(writer.left_out):
-        print(f"Left out: {each.number:,} {each.what}: {each.why}")
+        print(f"Left out: {each}")
     print(PROVENANCE)
 
 

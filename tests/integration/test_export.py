@@ -46,7 +46,7 @@ MARCH = 1_772_323_200_000_000
 TANK, VESSEL, UNUSED = (f"dtmi:utility:{name};1" for name in ("Tank", "Vessel", "Unused"))
 VALUES = {"flow": 5.0, "starts": 5, "raw": b"\0", "seen": Timestamp(MARCH), "serial": 2**63 - 1}
 SAMPLES = """time,twin,series,value
-1970-01-01T00:00:00.000015Z,site-pump,heat,0.5
+2026-02-01T00:00:00.000015Z,site-pump,heat,0.5
 2026-03-01T00:00:00Z,site-pump,heat,4.5
 2026-03-01T00:00:00.000002Z,site-pump,heat,3.5
 2026-03-01T00:00:00.000002Z,site-pump,heat,3.5
@@ -107,7 +107,10 @@ class World:
         await ledger.submit(op.update_twin("site-pump", set={"starts": 5}))
         for samples in (
             {"heat": [(MARCH + HOUR, 2.5), (MARCH + 2, 3.5), (MARCH + 2, 3.5)]},
-            {"heat": [(15, 0.5), (MARCH, 4.5), (MARCH + 2, 1.5)], "wear": [(MARCH, 7777)]},
+            {
+                "heat": [(MARCH - 28 * 24 * HOUR + 15, 0.5), (MARCH, 4.5), (MARCH + 2, 1.5)],
+                "wear": [(MARCH, 7777)],
+            },
         ):
             await ledger.submit(op.record("site-pump", samples))
         await ledger.content.set("site-pump", {"price": "confidential"}, copies=1)
@@ -258,6 +261,25 @@ def test_what_others_write_meanwhile_is_not_in_the_export(
             world.ask(lambda ledger: ledger.prove(proofs.twin(still, at=before.height)))
 
 
+def test_a_limited_identity_outlasts_the_height_unless_a_withheld_twin_changes(
+    world: World, tmp_path: Path
+) -> None:
+    world.write(op.create_twin("shy", set={"a": 1}), hiding("shy", "reported/a"))
+    later = [op.update_twin("elsewhere", increment={"n": 1})] * (2 * KEPT)
+
+    def write_once(method: str, _request: bytes) -> None:
+        if method == "ConsortiumService.ListModels":  # the twins are listed, but not yet read
+            world.node.refuse = nothing
+            world.write(*later)
+
+    world.node.refuse = write_once
+    assert world.export(tmp_path / "a.zip", "some", prefix="shy").twins == 1
+    later.append(op.update_twin("shy", set={"b": 1}))
+    world.node.refuse = write_once
+    with refused(Code.EXPORT_FAILED, "shy cannot be read at height"):
+        world.export(tmp_path / "b.zip", "some", prefix="shy")
+
+
 def test_small_windows_give_the_same_samples(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -330,8 +352,8 @@ def test_the_command_says_what_it_wrote_and_left_out(world: World, tmp_path: Pat
     world.ask(lambda ledger: ledger.rules.add('rule r for twin "elsewhere" require a < 1'))
     text = run(world, tmp_path, path := tmp_path / "site.zip", "--prefix", "site-").stdout
     assert f"Wrote {path}: 2 models, 4 twins, 2 relationships\n" in text
-    assert "7 samples: add --samples to export them" in text
-    assert "1 rules that act by themselves" in text
+    assert "  samples: 7 (add --samples to export them)" in text
+    assert "  rules that act by themselves: 1 " in text
     assert "Authors and proofs stay with the old chain." in text
     again = run(world, tmp_path, path)
     assert (again.exit_code, "add --force" in again.stderr) == (1, True)

@@ -30,6 +30,13 @@ COMMANDS = {
         "Bring samples, twins and models in from files.",
         _USING,
     ),
+    "export": LazyCommand(
+        f"{_HERE}.exchange.exporting",
+        "export",
+        "client",
+        "Take twins, models and samples out, as an archive or as tables.",
+        _USING,
+    ),
     "model": LazyCommand(
         f"{_HERE}.models", "model", "client", "Define the types of twins.", _USING
     ),

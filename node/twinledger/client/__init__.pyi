@@ -13,6 +13,7 @@ from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
+from twinledger.client.exporting.result import Export as Export
 from twinledger.client.importing.plan import ImportCounts as ImportCounts
 from twinledger.client.importing.plan import ImportPlan as ImportPlan
 from twinledger.client.importing.plan import ImportProblem as ImportProblem
@@ -85,6 +86,7 @@ from twinledger.consortium.nodes import Node as Node
 from twinledger.credentials.identity import Identity as Identity
 from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
+from twinledger.exchange.archive.manifest import LeftOut as LeftOut
 from twinledger.ledger.canonical import Timestamp as Timestamp
 from twinledger.ledger.content.reference import Reference as Reference
 from twinledger.ledger.content.statement import Statement as Statement

@@ -69,7 +69,5 @@ def _summary(result: Export) -> list[str]:
         f"at {basis} {result.height}, {time_text(result.block_time_us)}",
     ]
     if result.left_out:
-        width = max(len(f"{each.number:,}") for each in result.left_out)
-        lines += ["", "Left out:"]
-        lines += [f"  {it.number:>{width},} {it.what}: {it.why}" for it in result.left_out]
+        lines += ["", "Left out:", *[f"  {each}" for each in result.left_out]]
     return [*lines, "", PROVENANCE]

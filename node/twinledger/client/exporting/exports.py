@@ -85,15 +85,17 @@ class _Work:
 
     async def write_graph(self, snapshot: Snapshot) -> None:
         """Writes models, twins and relationships. With a prefix, only the twins' own models."""
-        writer, models, used = self.writer, await snapshot.models(), set[str]()
-        writer.begin(models)
-        count = 0
-        async with aclosing(snapshot.twins(writer.source.prefix)) as twins:
-            async for twin, policy in twins:
-                self._add(twin, policy)
-                if twin.model.startswith(CHECKED_PREFIX):
-                    used.add(twin.model)
-                self._report("Reading twins", count := count + 1)
+        writer, used, total, done = self.writer, set[str](), 0, 0
+        async for total in snapshot.list_twins(writer.source.prefix, self.spool):
+            self._report("Listing twins", total)
+        writer.begin(models := await snapshot.models())
+        async with aclosing(snapshot.twins(self.spool)) as twins:
+            async for each in twins:
+                if each is not None:
+                    self._add(*each)
+                    if each.twin.model.startswith(CHECKED_PREFIX):
+                        used.add(each.twin.model)
+                self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
         self._report(_WRITING)
         writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))

@@ -2,19 +2,20 @@
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from graphlib import TopologicalSorter
 from typing import Final, NamedTuple
 
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.exporting.spool import Spool
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.past import Past
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
-from twinledger.client.records.twins import Twin, TwinSummary, TwinUpdate
+from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
@@ -27,7 +28,7 @@ _LOOK_BACK_MAX: Final = 8**5
 
 
 class TwinAtHeight(NamedTuple):
-    """A twin at the height, and its policy of today if it can have one."""
+    """A twin at the height, and its policy of today unless it is known to have none."""
 
     twin: Twin
     policy: TwinPolicy | None
@@ -59,33 +60,59 @@ class Snapshot:
             if not request.after_name:
                 return count
 
-    async def twins(self, prefix: str) -> AsyncGenerator[TwinAtHeight, None]:
-        """Yields the twins in the order of their ids. None is deleted, so a later list has all."""
-        reading = deque[asyncio.Task[TwinAtHeight | None]]()
+    async def list_twins(self, prefix: str, spool: Spool) -> AsyncIterator[int]:
+        """Lists the twins into the spool, and yields how many there are so far.
+
+        No twin is ever deleted, so a later list has all of the height. Their versions come a page
+        at a time, and so usually before nodes drop the height.
+        """
         request = twin_requests.listing(prefix, "", "", only_active=False, after="")
+        page, count = list[str](), 0
+        async with aclosing(self._reads.summaries(request)) as summaries:
+            async for summary in summaries:
+                page.append(summary.id)
+                if len(page) == PAGE_SIZE:
+                    spool.add_listed(await self._versions(page))
+                    page, count = [], count + PAGE_SIZE
+                    yield count
+        spool.add_listed(await self._versions(page))
+        yield count + len(page)
+
+    async def _versions(self, twin_ids: Sequence[str]) -> dict[str, int]:
+        versions = dict.fromkeys(twin_ids, 0)
+        if twin_ids:
+            with suppress_codes(Code.PRUNED, Code.TWIN_NOT_FOUND):
+                proven = await self._reads.versions_at(twin_ids, self._height)
+                versions = {each: proven.get(each, 0) for each in twin_ids}
+        return versions
+
+    async def twins(self, spool: Spool) -> AsyncGenerator[TwinAtHeight | None, None]:
+        """Yields each listed twin; None if it is younger than the height, or hidden by now."""
+        reading = deque[asyncio.Task[TwinAtHeight | None]]()
         try:
-            async with aclosing(self._reads.summaries(request)) as summaries:
-                async for summary in summaries:
-                    reading.append(asyncio.create_task(self._if_there(summary)))
-                    if len(reading) == READ_AHEAD and (twin := await reading.popleft()):
-                        yield twin
+            for page in spool.listed(PAGE_SIZE):
+                plain = await self._reads.without_policy([*page])
+                for twin_id, version in page.items():
+                    read = self._if_there(twin_id, version, has_policy=twin_id not in plain)
+                    reading.append(asyncio.create_task(read))
+                    if len(reading) == READ_AHEAD:
+                        yield await reading.popleft()
             while reading:
-                if twin := await reading.popleft():
-                    yield twin
+                yield await reading.popleft()
         finally:
             await cancel_and_wait(*reading)
 
-    async def _if_there(self, summary: TwinSummary) -> TwinAtHeight | None:
-        """Returns None for a twin that is younger than the height, or was hidden meanwhile."""
+    async def _if_there(
+        self, twin_id: str, version: int, *, has_policy: bool
+    ) -> TwinAtHeight | None:
         with suppress_codes(Code.TWIN_NOT_YET_CREATED, Code.TWIN_NOT_FOUND):
-            twin = await self._twin(summary.id)
-            has_policy = summary.version > 1  # creating a twin gives it none
-            return TwinAtHeight(
-                twin, await self._reads.policy(twin.id, None) if has_policy else None
-            )
+            twin = await self._twin(twin_id, version)
+            policy = await self._reads.policy(twin_id, None) if has_policy else None
+            return TwinAtHeight(twin, policy)
         return None
 
-    async def _twin(self, twin_id: str) -> Twin:
+    async def _twin(self, twin_id: str, version: int) -> Twin:
+        """Returns a twin by the cheapest means that is left. `version` is 0 if it is unknown."""
         if self._is_kept:
             try:
                 return await self._reads.twin_at(twin_id, self._height, None)
@@ -93,8 +120,11 @@ class Snapshot:
                 if error.code not in (Code.PRUNED, Code.TWIN_NOT_FOUND):
                     raise
                 self._is_kept &= error.code is not Code.PRUNED
+        newest = await self._reads.complete_twin(twin_id)
+        if newest.version == version:
+            return newest
         with suppress_codes(Code.PRUNED):
-            if twin := await self._wound_back(await self._reads.complete_twin(twin_id)):
+            if twin := await self._wound_back(newest):
                 return twin
         try:
             return await self._past.by_block_time(twin_id, self._height, None)
@@ -111,7 +141,7 @@ class Snapshot:
     async def _wound_back(self, twin: Twin) -> Twin | None:
         """Returns a twin of today as it was at the height; None unless it only gained samples.
 
-        That is true of most twins, and a rebuild would read every sample that they ever had.
+        That is true of most that change, and a rebuild would read every sample that they ever had.
         """
         if (later := await self._later_updates(twin)) is None:
             return None

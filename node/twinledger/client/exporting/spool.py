@@ -3,7 +3,7 @@
 import errno
 import pickle
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -36,8 +36,19 @@ class Spool:
         self._database = database
         database.executescript(
             "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;"
+            " CREATE TABLE listed (id TEXT, version INTEGER);"
             " CREATE TABLE twins (id TEXT UNIQUE, content BLOB)"
         )
+
+    def add_listed(self, versions: Mapping[str, int]) -> None:
+        """Notes twins that are yet to be read, each with its version at the height, or 0."""
+        self._database.executemany("INSERT INTO listed VALUES (?, ?)", versions.items())
+
+    def listed(self, page_size: int) -> Iterator[dict[str, int]]:
+        """Yields what `add_listed` was given, in pages."""
+        rows = self._database.execute("SELECT id, version FROM listed ORDER BY rowid")
+        while page := dict(rows.fetchmany(page_size)):
+            yield page
 
     def add(self, entry: SpooledTwin) -> None:
         """Adds a twin."""

@@ -72,6 +72,11 @@ class PlainReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
+    async def versions_at(self, twin_ids: Sequence[str], height: int) -> dict[str, int]:
+        """Omits all twins, because only a proof gives many of an earlier height at once."""
+        del twin_ids, height
+        return {}
+
     async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
         """Returns the last block at or before a time; `later` is a block after that time."""
         self._session.seen.prove(later)
@@ -191,6 +196,11 @@ class PlainReads:
             return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
 
         return await self._session.read(attempt, timeout_seconds)
+
+    async def without_policy(self, twin_ids: Sequence[str]) -> set[str]:
+        """Returns no twin, because plain reads ask for each policy by itself."""
+        del twin_ids
+        return set()
 
     async def explanation(
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None

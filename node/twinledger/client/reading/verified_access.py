@@ -35,6 +35,13 @@ async def policy(
     return TwinPolicy(access.owner, access.policy.rules, access.policy.sign_offs, False, height)
 
 
+async def without_policy(light: LightClient, twin_ids: Sequence[str]) -> set[str]:
+    """Returns the twins that have no policy; none if their absence is not proven to this caller."""
+    keys = {policy_key(names.twin_id(each)): each for each in twin_ids}
+    values, _ = await state_unless_denied(light, [*keys], None) or ({}, 0)
+    return {keys[key] for key, raw in values.items() if raw is None}
+
+
 async def explanation(
     light: LightClient,
     twin_id: str,

@@ -102,6 +102,12 @@ class VerifiedReads:
         twin = twin_of(answer.claim, height)
         return await self._from_several(twin_id, height, timeout_seconds) if twin.partial else twin
 
+    async def versions_at(self, twin_ids: Sequence[str], height: int) -> dict[str, int]:
+        """Returns the versions of up to a page of twins after a block; a node may omit some."""
+        question = proofs.parts(dict.fromkeys(twin_ids, ()), at=height)
+        claim = (await self._light.ask(question, at_head=False)).claim
+        return {each.id: each.version for each in summaries_of(claim, height).values()}
+
     async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
         """Returns the last block at or before a time, proven by its header and the next.
 
@@ -276,6 +282,10 @@ class VerifiedReads:
         """Returns a twin's policy; it is unproven if this identity may not see all of it."""
         proven = await verified_access.policy(self._light, twin_id, timeout_seconds)
         return proven or await self._plain.policy(twin_id, timeout_seconds)
+
+    async def without_policy(self, twin_ids: Sequence[str]) -> set[str]:
+        """Returns those of many twins that are proven to have no policy, which may be none."""
+        return await verified_access.without_policy(self._light, twin_ids)
 
     async def explanation(
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None

@@ -87,6 +87,9 @@ class LeftOut:
     number: int
     why: str
 
+    def __str__(self) -> str:
+        return f"{self.what}: {self.number:,} ({self.why})"
+
 
 def left_out_of(counts: Counter[Omission]) -> tuple[LeftOut, ...]:
     """Returns the omissions that occurred, in the order of `Omission`."""

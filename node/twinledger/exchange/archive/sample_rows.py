@@ -83,13 +83,17 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
 
 def _columns(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str], list[int], list[Any]]:
     """Returns the twins, series, times and values. Raises ValueError if any line is wrong."""
+    flat: list[str] = []  # keeping a list for each row would occupy the garbage collector
     try:
-        rows = [*csv.reader(lines, strict=True)]
+        for row in csv.reader(lines, strict=True):
+            if len(row) != len(COLUMNS):
+                raise ValueError(f"a row has the cells {', '.join(COLUMNS)}")
+            flat += row
     except csv.Error:
         raise ValueError("it is not a row of CSV") from None
-    if len(rows) != len(lines) or set(map(len, rows)) != {len(COLUMNS)}:
-        raise ValueError(f"a row has the cells {', '.join(COLUMNS)}")
-    times, twins, series, cells = zip(*rows, strict=True)
+    if len(flat) != len(lines) * len(COLUMNS):
+        raise ValueError("a row takes one line")
+    times, twins, series, cells = (flat[start :: len(COLUMNS)] for start in range(len(COLUMNS)))
     try:
         times_us = [(each - EPOCH) // _MICROSECOND for each in map(datetime.fromisoformat, times)]
     except (TypeError, ValueError):
