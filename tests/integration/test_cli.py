@@ -87,7 +87,7 @@ def test_every_mistake_has_its_code(run: Run) -> None:
     json_of(run, "twin", "create", "valve-1", "open=true")
     assert code_of(run, "twin", "get", "nowhere") == "TWIN_NOT_FOUND"
     assert code_of(run, "twin", "create", "valve-1") == "TWIN_EXISTS"
-    assert code_of(run, "twin", "create", "no spaces") == "BAD_TWIN_ID"
+    assert code_of(run, "twin", "create", "trailing ") == "BAD_TWIN_ID"
     assert code_of(run, "twin", "set", "valve-1", "open=false", "--expected-version", "7") == (
         "VERSION_MISMATCH"
     )
@@ -323,3 +323,23 @@ def test_a_private_value_is_fitted_to_the_model_or_refused(run: Run, tmp_path: P
     assert code_of(run, "twin", "set", "box-1", "count=many", *own) == "MODEL_VIOLATION"
     json_of(run, "twin", "set", "box-1", "serial=4711", *own)
     assert json_of(run, "twin", "get", "box-1")["reported"] == {"serial": "4711"}
+
+
+def test_people_type_and_see_their_own_names(run: Run) -> None:
+    json_of(run, "twin", "create", "AHU 1/2", "Motor current=4.2", 'site={"Raum Nr": 1}')
+    json_of(run, "twin", "set", "AHU 1/2", "site/Raum Nr=2")
+    json_of(run, "twin", "set", "AHU 1/2", "Preis €=12", *FOR_MAINTENANCE)
+    json_of(run, "twin", "set", "AHU 1/2", "Preis €=13")  # it must stay private
+    twin = json_of(run, "twin", "get", "AHU 1/2")
+    assert (twin["name"], twin["reported"]["site"]) == ("AHU 1/2", {"Raum Nr": 2})
+    assert [each["path"] for each in twin["properties"]] == ["Motor_.20current", "site"]
+    assert "\nMotor current  " in run("twin", "get", "AHU 1/2").stdout
+    assert "\nAHU 1/2  " in run("twin", "list", "--prefix", "AHU ").stdout
+
+
+def test_a_mistake_does_not_pass_for_an_own_name(run: Run) -> None:
+    assert "looks like PATH=VALUE" in run("twin", "create", "flow=12.5").stderr
+    assert "--increment" in run("twin", "set", "pump-7", "flow+=1").stderr
+    assert code_of(run, "twin", "watch", "pump-*") == "BAD_TWIN_ID"
+    revoke = ("access", "revoke", "pump-7", "everyone", "read", "--path", "reported/*")
+    assert code_of(run, *revoke) == "BAD_POLICY_PATH"

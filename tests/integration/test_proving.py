@@ -114,7 +114,7 @@ def test_a_node_refuses_an_unprovable_claim_with_an_error_code(tmp_path):
             Code.PROOF_SILENCE: proofs.silence("pump-7", last - 1, later),
             Code.BAD_REQUEST: proofs.silence("pump-7", later, later),
             Code.TRANSACTION_NOT_FOUND: proofs.transaction(bytes(32)),
-            Code.BAD_TWIN_ID: proofs.twin("no id"),
+            Code.BAD_TWIN_ID: proofs.Question("twin", {"twin_id": "no id"}),
         }
         for code, question in refusals.items():
             with refused(code):

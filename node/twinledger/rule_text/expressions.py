@@ -208,14 +208,15 @@ def twin_path(first: Branch, segments: Sequence[str]) -> str:
 
 def path_of(segments: Sequence[str], offset: int) -> str:
     """Returns names joined into a path, or raises TextError."""
-    try:
-        path = "/".join(map(escape_path, segments))
-    except LedgerError as error:
-        raise TextError(offset, f"this cannot be a name in a twin: {error.detail}") from None
-    if path.count("/") >= len(segments):
-        name = next(each for each in segments if "/" in escape_path(each))
-        raise TextError(offset, f"{cite(name)} cannot be a name in a twin; write . in place of /")
-    return path
+    escaped = []
+    for segment in segments:
+        try:
+            escaped.append(escape_path(segment))
+        except LedgerError as error:
+            raise TextError(offset, f"this cannot be a name in a twin: {error.detail}") from None
+        if "/" in escaped[-1]:
+            raise TextError(offset, f"{cite(segment)} cannot be a name in a twin; write . for /")
+    return "/".join(escaped)
 
 
 def _check_call(name: Branch, count: int, *, as_method: bool) -> None:

@@ -179,4 +179,5 @@ def _relationship(tree: Branch | None) -> str:
     if tree is None:
         return ""
     with _as_ledger_checks(tree.meta.start_pos):
-        return escape_relationship(".".join(map(name_of, tree.children)))
+        parts = (escape_relationship(name_of(each)) for each in tree.children)
+        return names.relationship(".".join(parts))

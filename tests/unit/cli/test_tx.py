@@ -177,7 +177,7 @@ def test_a_command_has_no_option_that_it_would_ignore(run: Run, words: str) -> N
         ('{"operation": "update" "twin": "pump-7"}', "BAD_REQUEST"),
         ('{"operation": "update", "twin": "pump-7"', "BAD_REQUEST"),
         ('{"operation": "updat", "twin": "pump-7"}', "UNKNOWN_OPERATION"),
-        ('{"operation": "create", "twin": "pump 7"}', "BAD_TWIN_ID"),
+        ('{"operation": "create", "twin": "pump-7 "}', "BAD_TWIN_ID"),
         (json.dumps([{"operation": "create", "twin": "a"}] * 2_000), "TOO_MANY_OPERATIONS"),
     ],
     ids=range(5),
@@ -202,3 +202,13 @@ def test_sign_takes_further_signers(run: Run, profile: Path, tmp_path: Path) -> 
     assert signed_transactions.check(signed_transactions.split(signed.SerializeToString()))
     authors = transaction_pb2.TransactionBody.FromString(signed.body).authors
     assert [each.identity for each in authors] == ["utility/gateway", "maker/admin"]
+
+
+def test_a_file_that_gives_a_twin_too_many_relationships_sends_nothing(
+    talk: Run, node: FakeNode, tmp_path: Path
+) -> None:
+    line = '{"operation": "relate", "source": "b-%d", "name": "in", "target": "hub"}\n'
+    (path := tmp_path / "hub.jsonl").write_text("".join(line % n for n in range(1_001)))
+    error = json.loads(talk("tx", "submit", path, "--json").stderr)
+    assert (error["code"], node.received) == ("TOO_MANY_RELATIONSHIPS", [])
+    assert "line 1001: the file has more than 1,000 to hub" in error["message"]

@@ -82,8 +82,8 @@ def test_a_full_disk_delays_a_call_and_stores_its_reading_once(tmp_path, monkeyp
 @pytest.mark.parametrize(
     ("build", "code"),
     [
-        (lambda: Reading("pump 7", "flow", 1, 1), Code.BAD_TWIN_ID),
-        (lambda: Reading("pump-7", "a b", 1, 1), Code.BAD_PATH),
+        (lambda: Reading("pump-7 ", "flow", 1, 1), Code.BAD_TWIN_ID),
+        (lambda: Reading("pump-7", "a//b", 1, 1), Code.BAD_PATH),
         (lambda: Reading("pump-7", "flow", 1_700_000_000, 1), Code.BAD_REQUEST),
         (lambda: Reading("pump-7", "flow", 1, math.nan), Code.NOT_FINITE),
         (lambda: Reading("pump-7", "flow", 1, "\ud800"), Code.BAD_VALUE),

@@ -88,3 +88,8 @@ def test_a_rule_that_the_ledger_would_refuse_still_prints_harmlessly():
         printed = print_rule(RuleDefinition(name=text, twin_id=text, **fields))
         assert_harmless(printed)
         assert printed.count("\n") == 8
+
+
+def test_own_names_in_backticks_are_escaped():
+    assert parse_expression("`Motor current`").read == "reported/Motor_.20current"
+    assert parse_expression("telemetry.`Flow [l/s]`").read == "telemetry/Flow_.20_.5Bl_.2Fs_.5D"

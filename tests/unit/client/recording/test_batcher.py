@@ -115,8 +115,8 @@ async def test_an_invalid_sample_is_refused_to_its_caller_alone(
             (("pump-7", "flow", math.inf), Code.NOT_FINITE),
             (("pump-7", "flow", too_deep), Code.VALUE_TOO_DEEP),
             (("pump-7", "flow", 1.0, 2 * EIGHT_US), Code.BAD_SAMPLE_TIME),
-            (("pump 7", "flow", 1.0), Code.BAD_TWIN_ID),
-            (("pump-7", "a b", 1.0), Code.BAD_PATH),
+            (("pump-7 ", "flow", 1.0), Code.BAD_TWIN_ID),
+            (("pump-7", "a//b", 1.0), Code.BAD_PATH),
         ]:
             with pytest.raises(LedgerError, match=code):
                 await batcher.add(*arguments)

@@ -95,6 +95,8 @@ async def test_an_invalid_path_below_a_private_one_is_not_sent(
 ):
     node.ledger.private.add("x")
     async with connected(node, identity=identity) as ledger:
+        update = op.update_twin("a", set={"x": "secret"})
+        update.update_twin.changes[0].path = path  # the builder would escape or refuse it
         with pytest.raises(Rejected):
-            await ledger.submit(op.update_twin("a", set={path: "secret"}))
+            await ledger.submit(update)
     assert not node.received

@@ -170,10 +170,21 @@ def test_a_time_that_does_not_exist_is_that_of_a_clock_not_yet_changed() -> None
 def test_a_name_that_is_no_id_gets_a_fixed_twin_beside_the_general_mapping() -> None:
     plant = Plant({"topic": "z/{name}", "twin": "{name}"}, {"topic": "z/Living room"})
     assert (plant.send("1", topic="z/Living room").values, plant.codes) == ([1], [])
-    (report,) = plant.send("1", topic="z/Dining room").outbox.reports
+    (report,) = plant.send("1", topic="z/Dining room ").outbox.reports
     assert (report.code, "fixed twin" in report.message) == (Code.BAD_TWIN_ID, True)
 
 
 def test_sparkplug_is_said_to_be_unsupported() -> None:
     plant = Plant({"topic": "spBv1.0/#"}).send(b"\x08\xe0\xd5", topic="spBv1.0/g/DDATA/n/d")
     assert "Sparkplug B is not supported" in plant.outbox.reports[0].message
+
+
+def test_the_levels_of_a_topic_may_be_own_names() -> None:
+    plant = Plant({"topic": "z/{name}/{series}", "twin": "{name}", "series": "{series}"})
+    (reading,) = plant.send("1", topic="z/Küche/Motor current").outbox.readings
+    assert reading.row()[1:3] == ("K_.FCche", "Motor_.20current")
+
+
+def test_a_misspelt_part_does_not_pass_for_a_name_with_braces() -> None:
+    with pytest.raises(ValueError, match="write a part of the topic"):
+        Plant({"topic": "z/{name}", "twin": "{Name}"})

@@ -85,10 +85,10 @@ def test_a_missing_value_does_not_cost_the_other_of_its_message() -> None:
 
 def test_endless_strange_topics_are_escaped_and_hide_no_other_problem() -> None:
     strange = [Message(f"\x1b[2J/{number}", b"", 1) for number in range(300)]
-    *unmapped, last = stored(*strange, Message("bare/no twin", b"1", 1)).reports
+    *unmapped, last = stored(*strange, Message("bare/ no twin", b"1", 1)).reports
     assert (len(unmapped), unmapped[-1].subject) == (21, "further topics")
     assert all(str(each).isprintable() for each in unmapped)
-    assert (last.subject, last.code) == ("topic bare/no twin", Code.BAD_TWIN_ID)
+    assert (last.subject, last.code) == ("topic bare/ no twin", Code.BAD_TWIN_ID)
 
 
 def test_a_clock_that_jumps_back_is_reported_once_and_loses_nothing() -> None:

@@ -21,6 +21,7 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects.postgresql import JSON
 
+from twinledger.ledger.escapes import segment_name
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.deriving.typed_values import Kind
@@ -54,7 +55,10 @@ def sources_of(path: str) -> list[Source]:
     for whole in keys_of(path):
         key = whole
         while "/" in key:
-            result.append(Source(key, whole.removeprefix(key)))
+            field = whole.removeprefix(key)
+            # The keys within a value are not escaped.
+            own = "/".join(map(segment_name, field.split("/")))
+            result += [Source(key, each) for each in dict.fromkeys((field, own))]
             key = key.rpartition("/")[0]
     return result
 
