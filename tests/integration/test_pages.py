@@ -38,6 +38,7 @@ GUIDES = [
         "connectors/mqtt.md",
         "graphs.md",
         "models.md",
+        "names.md",
         "predictions.md",
         "privacy.md",
         "proofs.md",

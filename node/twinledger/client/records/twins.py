@@ -43,7 +43,7 @@ class ByPath(dict[str, Item]):
             name = escape_path(name) if isinstance(name, str) else name
         return super().__contains__(name)
 
-    def get(self, name: str, default: Any = None) -> Any:  # type: ignore[override]
+    def get(self, name: str, default: Any = None) -> Any:
         """Returns the item at a path or name, or else the default."""
         return self[name] if name in self else default  # noqa: SIM401 - this is `get`
 

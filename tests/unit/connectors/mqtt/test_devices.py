@@ -9,11 +9,13 @@ from unittest.mock import patch
 import pytest
 
 from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
-from twinledger.client import Code
+from twinledger.client import Code, Twin
 from twinledger.client.wire import microseconds
+from twinledger.connectors.mqtt import publishing
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.session import Message
 from twinledger.connectors.mqtt.settings import Settings
+from twinledger.v1 import twin_service_pb2
 
 DATED = {"value_at": "v", "time_at": "t"}
 
@@ -188,3 +190,11 @@ def test_the_levels_of_a_topic_may_be_own_names() -> None:
 def test_a_misspelt_part_does_not_pass_for_a_name_with_braces() -> None:
     with pytest.raises(ValueError, match="write a part of the topic"):
         Plant({"topic": "z/{name}", "twin": "{Name}"})
+
+
+def test_a_device_gets_own_names_unless_they_would_change_the_topic() -> None:
+    message = twin_service_pb2.Twin(twin_id="K_.FCche")
+    message.properties.add(path="Motor_.20current").value.int_value = 4
+    state = publishing._state_json(Twin.from_message(message, 1))
+    assert (state["twin_name"], state["reported"]) == ("Küche", {"Motor current": 4})
+    assert [*map(publishing._level, ["K_.FCche", "AHU_.201_.2F2"])] == ["Küche", "AHU_.201_.2F2"]

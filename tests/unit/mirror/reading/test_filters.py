@@ -63,7 +63,7 @@ def test_a_bare_path_means_a_property_or_else_a_series_and_a_section_means_only_
     "pairs",
     [
         [("", "1")],
-        [("a b", "1")],
+        [("a//b", "1")],
         [("desired/", "1")],
         [("model.ne", "pump")],
         [("model", "a"), ("model", "b")],
