@@ -251,3 +251,31 @@ def test_the_proof_of_a_model_reads_as_sentences_offline(world: World, tmp_path:
     assert "It extends dtmi:utility:Asset;1. " in output
     assert "It has the property head (double in metre)." in output
     assert "It has the writable property serial (string)." in output
+
+
+def test_an_export_has_the_needed_models_first_and_registers_as_the_same(ledger: SyncLedger):
+    documents = ledger.models.export(PUMP)
+    exported = tuple(each["@id"] for each in documents)
+    assert (sorted(exported), exported[-1]) == (sorted(each["@id"] for each in DOCUMENTS), PUMP)
+    assert sorted(ledger.models.add(documents).unchanged) == sorted(exported)
+    assert ledger.models.export(prefix="dtmi:utility:Pump;1") == documents
+
+
+def test_an_export_says_which_models_are_not_dtdl(ledger: SyncLedger):
+    handmade = model("dtmi:utility:handmade:A;1", prop("flow", "double"))
+    handmade.contents[0].property.quantity.unit = "bucketsPerDay"
+    ledger.submit(operations.register_model(handmade))
+    with pytest.warns(UserWarning, match="gives a different model: dtmi:utility:handmade:A;1"):
+        ledger.models.export(handmade.id)
+
+
+@pytest.mark.parametrize("name", ["folder", "file.json"])
+def test_the_export_command_writes_what_can_be_added_and_replaces_nothing(
+    world: World, tmp_path: Path, name: str
+):
+    out = tmp_path / name
+    assert "Wrote 3 models" in world.type("model", "export", PUMP, "--out", out)
+    assert "3 models were registered already" in world.type("model", "add", out)
+    assert "exists already" in world.fail("BAD_REQUEST", "model", "export", "--out", out)
+    for absent in (["dtmi:utility:Absent;1"], ["--prefix", "dtmi:absent"]):
+        world.fail("MODEL_NOT_FOUND", "model", "export", *absent)

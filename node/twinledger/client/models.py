@@ -20,7 +20,13 @@ from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, converts_to, looks_like_dtdl, parse
+from twinledger.dtdl.parser import (
+    DOCUMENT_BYTES_MAX,
+    MODELS_MAX,
+    converts_to,
+    looks_like_dtdl,
+    parse,
+)
 from twinledger.dtdl.problems import Problem
 from twinledger.dtdl.writing import document_of
 from twinledger.files.user_files import read_model_files
@@ -162,6 +168,8 @@ class Models:
         records = await _completed(self._reads, listed | named, timeout_seconds)
         documents, inexact = await asyncio.to_thread(_documents, records.values())
         warn(inexact)
+        if len(documents) > MODELS_MAX:
+            warn([f"At most {MODELS_MAX:,} of these models can be registered in one call."])
         return documents
 
     def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:

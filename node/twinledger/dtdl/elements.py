@@ -152,7 +152,7 @@ class ElementReader:
         links = element.links[name] = []
         for value, start in _positioned(values, position):
             with self._report.at(start):
-                term = dialect.terms.get(value) if isinstance(value, str) else None
+                term = dialect.terms.get(value, "") if isinstance(value, str) else ""
                 if term in dialect.schemas and key.classes == language.COMPLEX and key.terms:
                     links.append(self._predefined_schema(term, key, start, dialect))
                 elif not (isinstance(value, dict) and key.classes):

@@ -34,7 +34,7 @@ from twinledger.v1.model_pb2 import Model
 
 DOCUMENT_BYTES_MAX: Final = 4 * 2**20
 """Parsed JSON can take 30 times the memory of its text."""
-MODELS_MAX: Final = 5_000
+MODELS_MAX: Final = 10_000
 """Of one call. A line that only extends a large model compiles to a large model too."""
 MODELS_BYTES_MAX: Final = 16 * 2**20
 """Of one call. Labels are copied to each use of a field, so models can outgrow their documents."""

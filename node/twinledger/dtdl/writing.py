@@ -69,7 +69,7 @@ class _Writer:
             "contents": [self._content(each) for each in model.contents],
             "schemas": [{"@id": name, **self._complex(at)} for at, name in self._ids.items()],
         }
-        return _without_empty(keys)
+        return {key: value for key, value in keys.items() if value != []}
 
     def _content(self, content: pb.Content) -> dict[str, Any]:
         named = {"name": content.name, **_labels(content.labels)}

@@ -46,6 +46,13 @@ def test_a_proof_is_checked_with_the_chain_id_of_the_users_profile(user: User, d
     user.follow(Step.VERIFY, output)
 
 
+def test_operations_that_were_given_to_an_import_are_submitted(user: User, devnet: Path):
+    Path("my lines").write_text(CREATE % "not-imported")
+    output = user.fail("FILE_UNREADABLE", "import", "my lines", "--devnet", devnet)
+    user.follow(Step.SUBMIT_OPERATIONS, output, operations_file="my lines")
+    assert "not-imported" in user.type("twin", "get", "not-imported", "--devnet", devnet)
+
+
 def test_a_proof_that_begins_at_a_trusted_head_is_checked_from_that_head(user: User, devnet: Path):
     key = devnet / "keys" / "utility.admin.key"
     user.type("genesis", "profile", devnet / "genesis.json", "--out", "p.toml", "--key", key)

@@ -65,3 +65,30 @@ def test_a_folder_without_documents_does_not_pass(run: Run) -> None:
     assert done.exit_code == 1
     assert "BAD_REQUEST" in done.stderr
     assert "empty has no .json files" in done.stderr
+
+
+def test_a_checkout_is_read_without_the_files_of_its_tools(run: Run) -> None:
+    Path("models/parts/motor.json").rename("models/parts/motor.JSONLD")
+    for name in (".vscode/settings.json", "node_modules/a/pump.json", "parts/._motor.json"):
+        Path("models", name).parent.mkdir(parents=True, exist_ok=True)
+        Path("models", name).write_text(json.dumps(interface()))
+    others = {
+        "package.json": '{"name": "ontology", "dependencies": {"@types/node": "1"}}',
+        "tsconfig.json": '{"extends": "./base", // a comment\n}',
+        "graph.json": json.dumps({"digitalTwinsGraph": {}, "digitalTwinsModels": [interface()]}),
+    }
+    for name, text in others.items():
+        Path("models", name).write_text(text)
+    done = run("model", "check", "models")
+    assert (done.exit_code, done.stdout) == (0, f"{MOTOR}\n{PUMP}\n2 models, no problems.\n")
+    assert "Skipped 3 JSON files that are not DTDL: models/graph.json" in done.stderr
+    assert run("model", "check", "models/package.json").exit_code == 1
+
+
+@pytest.mark.parametrize(
+    "text", ["", '{"@id": "dtmi:a;1", "@ty', '{"@type": "Interface"}', '[{"contents": [{"@type":']
+)
+def test_broken_dtdl_in_a_folder_is_not_skipped(run: Run, text: str) -> None:
+    Path("models/broken.json").write_text(text)
+    done = run("model", "check", "models")
+    assert (done.exit_code, done.stdout.partition(":")[0]) == (1, "models/broken.json")

@@ -1,6 +1,7 @@
-"""The labelled cases of the official DTDL parser and two public ontologies, from ../shared."""
+"""The labelled cases of the official DTDL parser and public ontologies, from ../shared."""
 
 import json
+import tarfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -14,6 +15,10 @@ from twinledger.dtdl.parser import Parsed, parse
 SHARED = Path(__file__).resolve().parents[4] / "shared"
 VECTORS = SHARED / "vectors" / "dtdl" / "generated.jsonl"
 ONTOLOGIES = SHARED / "data" / "dtdl"
+PACKED = {
+    "rec4": SHARED / "data" / "real" / "rec4.tar.gz",
+    "willow": SHARED / "data" / "real" / "willow-building" / "Ontology.tar.gz",
+}
 
 needs_vectors = pytest.mark.skipif(not VECTORS.exists(), reason=f"{VECTORS} is absent")
 needs_ontologies = pytest.mark.skipif(not ONTOLOGIES.exists(), reason=f"{ONTOLOGIES} is absent")
@@ -53,6 +58,12 @@ def cases() -> list[Case]:
 
 
 def ontology(name: str) -> dict[str, bytes]:
+    if name in PACKED:
+        if not PACKED[name].exists():
+            pytest.skip(f"{PACKED[name]} is absent")
+        with tarfile.open(PACKED[name]) as package:
+            files = (each for each in package if each.name.endswith(".json"))
+            return {each.name: package.extractfile(each).read() for each in files}
     return {str(path): path.read_bytes() for path in sorted((ONTOLOGIES / name).rglob("*.json"))}
 
 

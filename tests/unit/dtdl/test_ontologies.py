@@ -1,4 +1,4 @@
-"""Two public ontologies, from their files through execution to checked twins."""
+"""Public ontologies, from their files through execution to checked twins."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -72,6 +72,21 @@ def registered(name: str) -> Registered:
         owner = signer(f"{model.id.split(':')[1]}/admin")
         assert chain.outcome(op.register_model(model), by=[owner]) == "COMMITTED", model.id
     return Registered(chain, {model.id: model for model in parsed.models})
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("name", "member_name", "size"), [("rec4", "org", 1364), ("willow", "com", 3700)]
+)
+def test_a_ledger_registers_every_interface_of_a_building_ontology(
+    name: str, member_name: str, size: int
+) -> None:
+    owner = signer(f"{member_name}/admin")
+    founders = [member(member_name, 7000)]
+    genesis = Genesis.parse(build("buildings", START_US, founders, DEFAULT_LIMITS))
+    chain, models = Chain(genesis=genesis.signed_by(owner)), parse(ontology(name)).models
+    outcomes = [chain.outcome(op.register_model(each), by=[owner]) for each in models]
+    assert outcomes == ["COMMITTED"] * size
 
 
 def values_of(model: pb.Model, schema: pb.Schema) -> list[Any]:

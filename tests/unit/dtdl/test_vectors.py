@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.unit.dtdl.corpus import cases, needs_vectors, parse_json
+from twinledger.dtdl.extensions import EXTENSIONS
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, MODELS_BYTES_MAX, MODELS_MAX
 from twinledger.dtdl.problems import PROBLEMS_MAX, Rule, Verdict
 from twinledger.ledger.names import SEGMENT_LENGTH_MAX
@@ -66,12 +67,21 @@ def test_invalid_dtdl_is_not_refused_merely_for_its_size() -> None:
 
 
 def test_every_other_extension_is_refused_by_its_name() -> None:
-    extended = [case for case in cases() if case.extensions]
-    assert len(extended) > 100
+    extended = [case for case in cases() if case.extensions - EXTENSIONS.keys()]
+    assert len(extended) > 30
     for case in extended:
         problems = parse_json(*case.documents).problems
         messages = " ".join(each.message for each in problems if each.rule is Rule.EXTENSION)
         assert any(f"'{name}'" in messages for name in case.extensions), case.name
+
+
+def test_with_known_extensions_the_verdicts_differ_only_over_what_is_annotated() -> None:
+    extended = [case for case in cases() if case.extensions and case.extensions <= {*EXTENSIONS}]
+    differing = [it for it in extended if it.valid == bool(parse_json(*it.documents).problems)]
+    assert (len(extended), len(differing)) == (88, 19)
+    assert not any(case.valid for case in differing)
+    others = [case.name for case in differing if not re.search("Annotates|Override", case.name)]
+    assert others == ["DtdlContextFollowsAffiliateV2"]  # it names one context twice
 
 
 def test_a_value_that_the_official_parser_accepts_for_a_primitive_schema_fits_here() -> None:

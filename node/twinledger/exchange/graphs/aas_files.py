@@ -1,33 +1,37 @@
 """Reads AAS environments in JSON, XML and AASX with the BaSyx SDK, in its strict mode.
 
-Each document is first adjusted where BaSyx would refuse ordinary files or read them wrongly.
+Each document is first adjusted where BaSyx would refuse ordinary files or read them wrongly. Above
+all, what a twin has no room for is counted and removed: a third of IDTA's own templates break a
+rule of the standard in those parts.
 """
 
 import io
 import json
+import logging
+import posixpath
 import re
 import zipfile
+import zlib
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import unquote
 
 from basyx.aas import model
-from basyx.aas.adapter.aasx import AASXReader
 from basyx.aas.adapter.json import read_aas_json_file_into
 from basyx.aas.adapter.xml import read_aas_xml_file_into
 from basyx.aas.adapter.xml.xml_deserialization import REQUIRED_NAMESPACES
-from lxml import etree
+from lxml import etree  # type: ignore[import-untyped]
 
-from twinledger.exchange.graphs.aas_twins import twins_of
+from twinledger.exchange.graphs.aas_twins import OF_A_MIRROR, twins_of
 from twinledger.exchange.graphs.documents import (
-    DOCUMENT_CHARACTERS_MAX,
     begins_like_json,
     check_size,
     values_of_text,
 )
-from twinledger.exchange.packages import open_zip, refuse_xml_entities
+from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import Position, Record
 from twinledger.files.text import as_utf8
 from twinledger.ledger.errors import Code, LedgerError
@@ -38,17 +42,34 @@ _LISTS: Final = {
     "Submodel": "submodels",
     "ConceptDescription": "conceptDescriptions",
 }
+_UNSTORED: Final = {
+    "conceptDescriptions": "AAS concept descriptions",
+    "qualifiers": "AAS qualifiers",
+    "semanticId": "AAS semantic ids",
+    "semanticIdListElement": "AAS semantic ids",
+    "supplementalSemanticIds": "AAS semantic ids",
+    "valueId": "AAS semantic ids",
+    "embeddedDataSpecifications": "AAS data specifications, with their units",
+    "displayName": "AAS display names and descriptions",
+    "description": "AAS display names and descriptions",
+    "extensions": "AAS extensions",
+    "category": "AAS categories",
+    "administration": "AAS version records",
+    "derivedFrom": "AAS references to the shell that another is derived from",
+    "externalSubjectId": "AAS subjects of asset ids (access rules are not carried over)",
+    "annotations": "properties of relationships",
+}
+"""What the plan calls each attribute that a twin has no room for. A plural counts its items."""
+_READ_OF_A_MIRROR: Final = ("displayName", "extensions")
+"""They have the ledger's own names."""
 _ATTRIBUTES: Final = frozenset(
     """
-    modelType id idShort displayName description category extensions administration kind semanticId
-    supplementalSemanticIds qualifiers embeddedDataSpecifications derivedFrom assetInformation
-    submodels submodelElements isCaseOf value valueId valueType min max contentType first second
-    annotations statements entityType globalAssetId specificAssetIds orderRelevant observed state
-    semanticIdListElement typeValueListElement valueTypeListElement direction messageTopic
-    messageBroker lastUpdate minInterval maxInterval inputVariables outputVariables
-    inoutputVariables
+    modelType id idShort kind assetInformation submodels submodelElements value valueType min max
+    contentType first second statements entityType globalAssetId specificAssetIds orderRelevant
+    typeValueListElement valueTypeListElement observed state direction messageTopic messageBroker
+    lastUpdate minInterval maxInterval inputVariables outputVariables inoutputVariables
     """.split()  # noqa: SIM905
-)
+).union(_UNSTORED)
 """Those of shells, submodels and elements. BaSyx passes over any other in silence."""
 _UNKNOWN: Final = "attributes that AAS does not define"
 _VALUES: Final = ("value", "min", "max")
@@ -66,6 +87,19 @@ class _Environment:
         self._name = name
         self._store = model.DictIdentifiableStore[model.Identifiable]()
         self._losses = Counter[str]()
+        self._is_of_mirror = False
+
+    def _note_id(self, identifier: object) -> None:
+        """Takes note of the shell or submodel whose parts are adjusted next."""
+        if isinstance(identifier, str):
+            self._is_of_mirror = OF_A_MIRROR.fullmatch(identifier) is not None
+
+    def _is_dropped(self, attribute: str, size: int) -> bool:
+        """Returns whether an attribute with this many items is to be removed, and counts it."""
+        if attribute not in _UNSTORED:
+            return False
+        self._losses[_UNSTORED[attribute]] += size if attribute.endswith("s") else 1
+        return not (self._is_of_mirror and attribute in _READ_OF_A_MIRROR)
 
     def add_json(self, content: Any) -> None:
         """Adds an environment, or one shell or submodel."""
@@ -84,61 +118,72 @@ class _Environment:
 
     def _adjust_json(self, content: Any) -> None:
         if isinstance(content, dict):
-            for key in [key for key, value in content.items() if value is None]:
-                del content[key]
-            kind = content.get("modelType")
-            if kind and kind != "DataSpecificationIec61360":
+            self._note_id(content.get("id"))
+            for key, value in list(content.items()):
+                size = len(value) if isinstance(value, list) else 1
+                if value is None or self._is_dropped(key, size):
+                    del content[key]
+            if kind := content.get("modelType"):
                 self._losses[_UNKNOWN] += len(content.keys() - _ATTRIBUTES)
             if kind == "MultiLanguageProperty":
                 _require_distinct(each["language"] for each in content.get("value", ()))
-            for extension in content.get("extensions", ()):
-                extension.setdefault("valueType", "xs:string")  # the standard's default
-            for key in _VALUES if "valueType" in content else ():
-                if isinstance(content.get(key), str):
-                    content[key] = _adjusted(content[key], content["valueType"])
-                    if content[key] is None:
-                        del content[key]
+            _adjust_json_values(content)
             content = list(content.values())
         for each in content if isinstance(content, list) else ():
             self._adjust_json(each)
 
     def add_xml(self, text: bytes) -> None:
         """Adds an environment of version 3.0 or 3.1."""
-        if b"<!DOCTYPE" in text.replace(b"\0", b""):  # also in UTF-16
-            detail = f"{self._name} has a document type, which may define XML entities"
-            raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; none are allowed")
         (namespace,) = REQUIRED_NAMESPACES
         # BaSyx reads only version 3.1, which adds to 3.0 under another namespace.
-        text = _VERSION_3_0.sub(rb"\1" + namespace.encode(), text)
-        parser = etree.XMLParser(resolve_entities=False, remove_comments=True, remove_pis=True)
-        root = etree.fromstring(text, parser)
+        root = _xml(_VERSION_3_0.sub(rb"\1" + namespace.encode(), text), self._name)
         if (actual := etree.QName(root).namespace) != namespace:
             raise ValueError(f"its XML has the namespace {actual}")
-        for element in list(root.iter()):
-            if len(element):
-                self._adjust_xml(element, f"{{{namespace}}}")
+        self._adjust_xml(root, f"{{{namespace}}}")
         read_aas_xml_file_into(self._store, io.BytesIO(etree.tostring(root)), failsafe=False)
 
     def _adjust_xml(self, element: Any, prefix: str) -> None:
         kind = element.tag.removeprefix(prefix)
         children = {child.tag.removeprefix(prefix): child for child in element}
+        self._note_id(element.findtext(f"{prefix}id"))
+        for key, child in children.items():
+            if self._is_dropped(key, len(child)):
+                element.remove(child)
         if "idShort" in children:
             self._losses[_UNKNOWN] += len(children.keys() - _ATTRIBUTES)
         if kind == "multiLanguageProperty":
             _require_distinct(
                 it.text for it in element.iterfind(f"{prefix}value/*/{prefix}language")
             )
-        if "valueType" in children:
-            for child in (children[key] for key in _VALUES if key in children):
-                child.text = _adjusted(child.text or "", children["valueType"].text)
-                if child.text is None:
-                    element.remove(child)
-        elif kind == "extension":
-            etree.SubElement(element, f"{prefix}valueType").text = "xs:string"
+        _adjust_xml_values(element, prefix)
+        for child in element:
+            if len(child):
+                self._adjust_xml(child, prefix)
 
     def records(self) -> list[Record]:
         """Returns the twins, their relationships, and what is lost."""
         return twins_of(list(self._store), Position(self._name), self._losses)
+
+
+def _adjust_json_values(content: dict[str, Any]) -> None:
+    for extension in content.get("extensions", ()):
+        extension.setdefault("valueType", "xs:string")  # the standard's default
+    for key in _VALUES if "valueType" in content else ():
+        if isinstance(content.get(key), str):
+            content[key] = _adjusted(content[key], content["valueType"])
+            if content[key] is None:
+                del content[key]
+
+
+def _adjust_xml_values(element: Any, prefix: str) -> None:
+    value_type = element.findtext(f"{prefix}valueType")
+    for child in list(element) if value_type else ():
+        if child.tag.removeprefix(prefix) in _VALUES:
+            child.text = _adjusted(child.text or "", value_type)
+            if child.text is None:
+                element.remove(child)
+    if element.tag == f"{prefix}extension" and not value_type:
+        etree.SubElement(element, f"{prefix}valueType").text = "xs:string"
 
 
 def _adjusted(text: str, value_type: str) -> str | None:
@@ -177,51 +222,62 @@ def read_xml(text: bytes, name: str) -> Iterator[Record]:
 def read_package(path: Path, name: str) -> Iterator[Record]:
     """Yields the records of an AASX package. It does not unpack the attached files."""
     environment = _Environment(name)
-    with open_zip(path, name) as package:
-        refuse_xml_entities(package, name)
-        with _faults_reported(name):
-            for text in _documents(package, path, name):
-                if begins_like_json(text[:1024], ""):
-                    for _, content in values_of_text(as_utf8(text).decode(), Position(name, 1)):
-                        environment.add_json(content)
-                else:
-                    environment.add_xml(text)
-            records = environment.records()
+    with open_zip(path, name) as package, _faults_reported(name):
+        for text in _documents(package, name):
+            if begins_like_json(text[:1024], ""):
+                for _, content in values_of_text(as_utf8(text).decode(), Position(name, 1)):
+                    environment.add_json(content)
+            else:
+                environment.add_xml(text)
+        records = environment.records()
     yield from records
 
 
-def _documents(package: zipfile.ZipFile, path: Path, name: str) -> Iterator[bytes]:
-    """Yields a package's environments. BaSyx's own way there cannot read version 3.0."""
-    indexes = (it for it in package.infolist() if it.filename.endswith((".rels", "Types].xml")))
-    size = sum(each.file_size for each in indexes)
+def _documents(package: zipfile.ZipFile, name: str) -> Iterator[bytes]:
+    """Yields a package's environments.
+
+    BaSyx's reader of packages takes neither version 3.0 nor links that are marked as external.
+    """
+    members = {f"/{each.filename}".lower(): each for each in package.infolist()}
+    indexes = {path: member for path, member in members.items() if path.endswith(".rels")}
+    size = sum(each.file_size for each in indexes.values())
     check_size(size, name)
-    with AASXReader(path, failsafe=False) as aasx:
+    paths = [
+        posixpath.normpath(posixpath.join(path, "../..", link.get("Target", "").lower()))
+        for path, member in indexes.items()
+        for link in _xml(package.read(member), name)
+        if link.get("Type", "").endswith(("/aas-spec", "/aas-spec-split"))
+    ]
+    if not paths:
+        raise ValueError("the package holds no environment")
+    for path in dict.fromkeys(paths):
+        member = members.get(path) or members[unquote(path)]
+        check_size(size := size + member.file_size, name)
+        yield package.read(member)
 
-        def related(sources: Iterable[str], kind: str) -> list[str]:
-            # Many packages have "www." in these types, so only the ends are compared.
-            links = (aasx.reader.get_related_parts_by_type(each) for each in sources)
-            parts = (each[key] for each in links for key in each if key.endswith(f"/{kind}"))
-            return list(dict.fromkeys(part for each in parts for part in each))
 
-        documents = related(related(["/"], "aasx-origin"), "aas-spec")
-        if not documents:
-            raise ValueError("the package holds no environment")
-        for part in dict.fromkeys(documents + related(documents, "aas-spec-split")):
-            with aasx.reader.open_part(part) as stream:
-                text = stream.read(DOCUMENT_CHARACTERS_MAX + 1)
-            check_size(size := size + len(text), name)
-            yield text
+def _xml(text: bytes, name: str) -> Any:
+    if b"<!DOCTYPE" in text.replace(b"\0", b""):  # also in UTF-16
+        detail = f"{name} has a document type, which may define XML entities; none are allowed"
+        raise LedgerError(Code.FILE_UNREADABLE, detail)
+    parser = etree.XMLParser(resolve_entities=False, remove_comments=True, remove_pis=True)
+    return etree.fromstring(text, parser)
 
 
 @contextmanager
 def _faults_reported(name: str) -> Iterator[None]:
+    log = logging.getLogger("basyx")  # it would print the file's texts as they are
+    level = log.level
+    log.setLevel(logging.CRITICAL)
     try:
         yield
-    except (LedgerError, RecursionError):
+    except (LedgerError, RecursionError, zipfile.BadZipFile, zlib.error):
         raise
     except Exception as error:  # noqa: BLE001 - BaSyx raises a dozen kinds for a faulty document
         detail = f"{name} is not valid AAS of version 3: {_reason(error)}"
         raise LedgerError(Code.FILE_UNREADABLE, detail) from None
+    finally:
+        log.setLevel(level)
 
 
 def _reason(error: BaseException) -> str:

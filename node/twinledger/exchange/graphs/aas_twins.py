@@ -8,7 +8,7 @@ import hashlib
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Final
 
@@ -25,25 +25,11 @@ ELEMENTS_MAX: Final = 1_000_000
 
 _SHELL: Final = "shell"
 """The segment below which a twin has what its shell says about the asset."""
-_OF_A_MIRROR: Final = re.compile(r"urn:twinledger:[0-9a-f]{16}:(?:shell|submodel):([^/]+)(?:/.+)?")
+OF_A_MIRROR: Final = re.compile(r"urn:twinledger:[0-9a-f]{16}:(?:shell|submodel):([^/]+)(?:/.+)?")
 _DIGESTED: Final = re.compile(r".*_[0-9a-f]{8}")
+_OFFSET: Final = re.compile(r"[+-][0-9]{2}:[0-9]{2}$")
 _EMPTY: Final = "AAS elements without a value"
 _FILES: Final = "AAS files and blobs"
-_UNSTORED: Final = {
-    "qualifier": "AAS qualifiers",
-    "semantic_id": "AAS semantic ids",
-    "supplemental_semantic_id": "AAS semantic ids",
-    "value_id": "AAS semantic ids",
-    "embedded_data_specifications": "AAS data specifications, with their units",
-    "display_name": "AAS display names and descriptions",
-    "description": "AAS display names and descriptions",
-    "extension": "AAS extensions",
-    "category": "AAS categories",
-    "administration": "AAS version records",
-    "derived_from": "AAS references to the shell that another is derived from",
-    "annotation": "properties of relationships",
-}
-"""What the plan calls each of BaSyx's attributes that a twin has no room for."""
 
 
 class _Collection(dict[str, Any]):
@@ -56,7 +42,6 @@ def twins_of(
     """Returns a twin for each shell and for each submodel without one, and what is lost."""
     shells = [each for each in identifiables if isinstance(each, model.AssetAdministrationShell)]
     submodels = {each.id: each for each in identifiables if isinstance(each, model.Submodel)}
-    losses["AAS concept descriptions"] += len(identifiables) - len(shells) - len(submodels)
     reader = _Reader(position, losses)
     unused = dict(submodels)
     for shell in shells:
@@ -74,7 +59,7 @@ def twins_of(
 
 
 def _twin_id(identifier: str) -> str:
-    match = _OF_A_MIRROR.fullmatch(identifier)
+    match = OF_A_MIRROR.fullmatch(identifier)
     return match[1] if match else identifier
 
 
@@ -106,8 +91,6 @@ class _Reader:
         asset_type = shell.asset_information.asset_type if shell else None
         label = str(asset_type) if is_label(asset_type) else ""
         entry = TwinEntry(self._position, twin, label, reported.values, desired.values)
-        if shell:
-            self._count(shell)
         if self._is_of_mirror:
             entry.retired = "retired" in _extensions(shell or submodels[0])
             for submodel in submodels:
@@ -116,7 +99,6 @@ class _Reader:
             if shell:
                 self._spread(reported, (_SHELL,), self._asset(shell, is_labelled=bool(label)))
             for name, submodel in _by_name(submodels).items():
-                self._count(submodel)
                 self._spread(reported, (name,), self._collection(submodel.submodel_element))
         self.twins += [entry, *reported.refusals, *desired.refusals]
 
@@ -144,7 +126,7 @@ class _Reader:
             if (value := self._value(element, "")) is not None:
                 sections[section].put(tuple(path.split("/")), value)
             return
-        self._count(element)
+        self._count_element()
         if section == "relationship":
             name, _, target = path.partition("/")
             self.relationships.append(RelationshipEntry(self._position, twin, name, target))
@@ -156,15 +138,11 @@ class _Reader:
         else:
             self._losses[_FILES if section else "AAS elements that no mirror wrote"] += 1
 
-    def _count(self, element: model.Referable) -> None:
+    def _count_element(self) -> None:
         self._elements += 1
         if self._elements > ELEMENTS_MAX:
             detail = f"the shells of {self._position} have more than {ELEMENTS_MAX:,} elements"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
-        for attribute, what in _UNSTORED.items():
-            if content := getattr(element, attribute, None):
-                is_list = isinstance(content, list | model.NamespaceSet | model.ConstrainedList)
-                self._losses[what] += len(content) if is_list else 1
 
     def _collection(self, elements: Iterable[model.SubmodelElement]) -> _Collection:
         values = (
@@ -180,7 +158,7 @@ class _Reader:
 
     def _value(self, element: model.SubmodelElement, name: str) -> Any:
         """Returns the value of an element; None if it has none, which is counted as a loss."""
-        self._count(element)
+        self._count_element()
         if isinstance(element, model.RelationshipElement):
             self._relate(element, name)
         elif isinstance(element, model.File | model.Blob):
@@ -202,7 +180,7 @@ class _Reader:
         return None
 
     def _container(
-        self, element: model.SubmodelElementCollection | model.SubmodelElementList, name: str
+        self, element: model.SubmodelElementCollection | model.SubmodelElementList[Any], name: str
     ) -> Any:
         is_kept = self._is_of_mirror and not element.value  # there it is a value, not a template
         self._losses[_EMPTY] += not element.value and not is_kept
@@ -275,4 +253,7 @@ def _typed(value: Any) -> Any:
         return bytes(value)
     if isinstance(value, datetime) and value.tzinfo:
         return Timestamp((value - EPOCH) // timedelta(microseconds=1))
-    return model.datatypes.xsd_repr(value)
+    text = model.datatypes.xsd_repr(value)
+    if zone := getattr(value, "tzinfo", None):  # BaSyx writes a date's +13:00 as -11:00
+        text = _OFFSET.sub(time(tzinfo=zone).isoformat().removeprefix("00:00:00"), text)
+    return text.replace("+00:00", "Z")

@@ -17,13 +17,8 @@ from twinledger.ledger.untrusted import excerpt
 
 Rows = Iterator[tuple[int, list[object]]]
 
-_TITLES: Final = (
-    "modelid",
-    "id (must be unique)",
-    "relationship (from)",
-    "relationship name",
-    "init data",
-)
+_TITLES: Final = ("modelid", "idmustbeunique", "relationshipfrom", "relationshipname", "initdata")
+"""Explorer's columns, without case, spaces and brackets."""
 _MARK: Final = b"must be unique"
 _HEADER_ROWS_MAX: Final = 20
 _PIECE_BYTES: Final = 2**18
@@ -49,7 +44,7 @@ def may_be_graph(package: zipfile.ZipFile) -> bool:
 def read_sheet(rows: Rows, name: str) -> Iterator[Record] | None:
     """Returns the records of a sheet; None if it does not have Explorer's columns."""
     for number, cells in islice(rows, _HEADER_ROWS_MAX):
-        titles = [" ".join(str(cell).lower().split()) for cell in cells]
+        titles = ["".join(filter(str.isalnum, str(cell).lower())) for cell in cells]
         if _TITLES[0] in titles and _TITLES[1] in titles:
             if twice := [each for each in _TITLES if titles.count(each) > 1]:
                 detail = f"{Position(name, number)}: two columns are called {excerpt(twice[0])}"

@@ -13,9 +13,7 @@ from twinledger.exchange.graphs.properties import Properties, is_label, loss_rec
 from twinledger.exchange.records import Position, Record, Refusal, TwinEntry
 from twinledger.ledger.untrusted import excerpt
 
-_POLICIES: Final = (
-    "policies of Ditto things (access rules are not carried over, so the ledger's defaults apply)"
-)
+_POLICIES: Final = "Ditto policies (access rules are not carried over: the ledger's defaults apply)"
 _OF_POLICIES: Final = frozenset({"policyId", "_policy", "_copyPolicyFrom", "acl"})
 _OF_THINGS: Final = _OF_POLICIES | {"thingId", "definition", "attributes", "features", "_metadata"}
 _OF_FEATURES: Final = frozenset({"definition", "properties", "desiredProperties"})

@@ -40,7 +40,7 @@ _decode: Final = json.JSONDecoder(object_pairs_hook=_unique_keys).raw_decode
 def begins_like_json(start: bytes, name: str) -> bool:
     """Returns whether a file is JSON. A table may begin with ``[Time]`` or a GUID in braces."""
     text = start.decode(json.detect_encoding(start), errors="replace").lstrip(_BLANK)
-    is_named_so = name.lower().endswith(_SUFFIXES) and text.startswith(("{", "[", "/"))
+    is_named_so = name.lower().endswith(_SUFFIXES) and text.startswith(("{", "[", "/", "`"))
     return is_named_so or _START.match(text) is not None
 
 

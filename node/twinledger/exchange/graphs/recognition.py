@@ -95,7 +95,7 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     rest = json_values(path, name)
     start, first = next(rest)
     values = chain([(start, first)], rest)
-    if is_meant_as_dtdl(first):
+    if is_meant_as_dtdl(first[:1] if isinstance(first, list) else first):
         return _noted(name, "DTDL models", _models(values, start))
     if isinstance(first, dict) and azure.GRAPH in first:
         return _noted(name, "a graph from Azure Digital Twins Explorer", azure.read_export(values))
@@ -103,14 +103,14 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     items = _items(values, notes)
     position, item = next(items, (start, None))
     items = chain([(position, item)], items)
-    keys = item.keys() if isinstance(item, dict) else {}.keys()
-    if "Section" in keys and item["Section"] in ("Header", "Models", "Twins", "Relationships"):
+    keys = item if isinstance(item, dict) else {}
+    if keys.get("Section") in ("Header", "Models", "Twins", "Relationships"):
         what, records = "an import job of Azure Digital Twins", azure.read_items(items)
     elif "$dtId" in keys or "$relationshipName" in keys:
         what, records = "twins or relationships of Azure Digital Twins", azure.read_items(items)
-    elif "thingId" in keys or ("policyId" in keys and {"attributes", "features"} & keys):
+    elif "thingId" in keys or ("policyId" in keys and {"attributes", "features"} & keys.keys()):
         what, records = "things of Eclipse Ditto", ditto.read_things(items)
-    elif _OF_AAS & keys:
+    elif _OF_AAS & keys.keys():
         from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
 
         what, records = "an AAS environment in JSON", aas_files.read_json(items, name)
@@ -143,7 +143,10 @@ def _items(values: _Values, notes: list[Note]) -> Iterator[tuple[Position, Any]]
                 yield position, value
                 continue
             page, entries = value, value[key]
-        for entry in entries if isinstance(entries, list) else [entries]:
+        if not isinstance(entries, list):
+            yield position, value
+            continue
+        for entry in entries:
             yield Position(position.file), entry
         last = position.file
     paging = page.get("paging_metadata")

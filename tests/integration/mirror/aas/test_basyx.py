@@ -2,11 +2,14 @@
 
 import io
 import json
+from pathlib import Path
 
 from basyx.aas import model
 from basyx.aas.adapter.json import StrictAASFromJsonDecoder, read_aas_json_file
 
-from tests.integration.mirror.aas.plant import Plant
+from tests.integration.mirror.aas.plant import PUMP, Plant
+from twinledger.exchange.graphs.recognition import read_graph
+from twinledger.exchange.records import RelationshipEntry, TwinEntry
 
 
 def test_it_reads_the_whole_ledger_with_values_and_extensions(plant: Plant):
@@ -32,3 +35,14 @@ def test_it_reads_every_list(plant: Plant):
         result = json.loads(plant.request(path).text, cls=StrictAASFromJsonDecoder)["result"]
         assert result
         assert all(isinstance(each, kind) for each in result)
+
+
+def test_an_import_gets_back_paths_desired_values_and_relationships(plant: Plant, tmp_path: Path):
+    path = tmp_path / "plant.json"
+    path.write_text(json.dumps(plant.get("/serialization")))
+    records = list(read_graph(path, "plant.json"))
+    pump = next(each for each in records if isinstance(each, TwinEntry) and each.id == "pump-7")
+    assert pump.reported == {"flow": 12.5, "size/height": 1.5, "stages": [3, 4], "motor/starts": 3}
+    assert (pump.model, pump.desired) == (PUMP, {"flow": 15})
+    links = [each[1:] for each in records if isinstance(each, RelationshipEntry)]
+    assert links == [("pump-7", "feeds", "tank")]

@@ -17,6 +17,8 @@ from tests.support.ledger.refusals import refused
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.twins.build import model, prop, telemetry
 from twinledger.client import operations as op
+from twinledger.exchange.graphs.recognition import read_graph
+from twinledger.exchange.records import Loss, TwinEntry
 from twinledger.ledger.canonical import INT_MIN, Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.mirror.aas import repository, shells
@@ -87,6 +89,18 @@ def test_the_basyx_sdk_reads_odd_names_and_values_in_its_strict_mode(view: View)
     document = repository.environment(view, [], [], with_concepts=True)
     store = read_aas_json_file(io.StringIO(json.dumps(document)), failsafe=False)
     assert len(store) == sum(map(len, document.values()))
+
+
+def test_an_import_reads_the_mirrors_document_as_the_same_twins(view: View, tmp_path: Path):
+    path = tmp_path / "all.json"
+    path.write_text(json.dumps(repository.environment(view, [], [], with_concepts=True)))
+    records = list(read_graph(path, "all.json"))
+    twins = {it.id: (it.model, it.reported) for it in records if isinstance(it, TwinEntry)}
+    _, odd = twins.pop("b:1")
+    assert twins == {"a": (CLOCK, FITTING), "c": (CLOCK, ONLY_DTDL)}
+    assert (odd["a-b"], odd["tiny"], odd["lists"][1:3]) == (1, 5e-324, [[1, "a"], [[], {}]])
+    assert odd["9"]["ü" * 20] == []
+    assert Loss("last samples of series", 2) in records
 
 
 def test_only_a_time_that_xml_schema_lacks_becomes_a_string(view: View):

@@ -1,0 +1,1 @@
+"""Readers of files for the tests of imports."""
