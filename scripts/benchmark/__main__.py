@@ -20,6 +20,7 @@ COMMANDS: Final = {
     "distance": "cluster.distance",
     "reads": "cluster.reads",
     "telemetry": "cluster.telemetry",
+    "import": "cluster.imports",
     "connectors": "cluster.connectors",
     "content": "cluster.content",
     "hostile": "hostile.main",

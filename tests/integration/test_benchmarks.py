@@ -91,3 +91,14 @@ def test_the_other_systems_are_measured_where_they_can_be_had(tmp_path):
     expected = ["etcd", "etcd-lean"]
     expected += ["cometbft"] * ("cometbft" in systems and cometbft.provide())
     assert list(results.runs) == expected
+
+
+@pytest.mark.full
+def test_imports_are_measured_beside_the_batcher_and_plain_transactions():
+    outcome = CliRunner().invoke(main, ["import", "--scale=0.002"], catch_exceptions=False)
+    rows = [line.split(" | ")[0] for line in outcome.stdout.splitlines()[2:]]
+    assert rows == [
+        "| 20,000 samples in 10 series",
+        "| 200 twins with relationships",
+        "| 175 hourly samples",
+    ]

@@ -37,6 +37,7 @@ GUIDES = [
         "commands.md",
         "connectors/mqtt.md",
         "graphs.md",
+        "import.md",
         "models.md",
         "names.md",
         "predictions.md",

@@ -52,6 +52,7 @@ class Comparison:
         refused_twins: The twins that will not be created or changed.
         creations: The operations that create twins.
         changes: Those that need the twins: updates and relationships.
+        denial: Why the importer's member may not register the new models, if so.
         retirements: Those that come last, since a retired twin takes nothing more.
     """
 
@@ -75,6 +76,7 @@ class Comparison:
         self.retirements: list[Write] = []
         self.new, self.present = Counter[str](), Counter[str]()
         self.series_count = self.repeats = 0
+        self.denial = ""
         self.notes: list[str] = []
         self.warnings: list[str] = []
         self.refusals, self.conflicts = Problems(staging.refusals.grouped()), Problems()

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Write
-from twinledger.client.importing.findings import Problems, cause_of
+from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.plan import ImportCounts, ImportResult
 from twinledger.client.importing.staging import Staging
@@ -171,7 +171,7 @@ class Delivery:
         self._rejections.add(write.position, cause, rejection.detail, max(write.number, 1))
         self._note(write.number)
         if write.kind == "twins":
-            self._causes[write.twins[0]] = "the creation of a twin that it needs was rejected"
+            self._causes[write.twins[0]] = TWIN_REFUSED
         elif isinstance(write, SampleWrite) and rejection.code not in ABOUT_SAMPLES:
             self._causes[write.twins[0], write.batch.series] = cause
 

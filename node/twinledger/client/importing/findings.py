@@ -12,6 +12,9 @@ _CAUSES_MAX: Final = 1_000
 _OTHER_CAUSES: Final = "other causes"
 _VALUE_LENGTH_MAX: Final = 60
 
+TWIN_REFUSED: Final = "a twin that it needs is refused"
+"""This cause only follows from others, so it is listed last."""
+
 
 class Problems:
     """Counts problems by cause, and keeps the first of each as its example."""
@@ -30,7 +33,7 @@ class Problems:
 
     def grouped(self) -> tuple[ImportProblem, ...]:
         """Returns the groups, the largest first."""
-        causes = sorted(self._counts, key=lambda cause: -self._counts[cause])
+        causes = sorted(self._counts, key=lambda it: (it == TWIN_REFUSED, -self._counts[it]))
         return tuple(ImportProblem(it, self._counts[it], self._examples[it]) for it in causes)
 
 

@@ -5,7 +5,7 @@ import os
 import threading
 from collections.abc import Iterable, Mapping
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -55,7 +55,9 @@ class Importer:
         """See `Imports.plan`."""
         saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
         mapping = saved.merged(TableMapping.of(options))
-        request = Request(await self._read(sources, mapping), mapping.model or "", choices)
+        # Without a register, the model is that of the twins that samples name.
+        of_files = mapping if mapping.id else replace(mapping, model=None)
+        request = Request(await self._read(sources, of_files), mapping.model or "", choices)
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
     async def run(self, plan: ImportPlan) -> ImportResult:

@@ -80,7 +80,7 @@ class Imports:
         any. `timeout_seconds` applies to each transaction.
 
         Raises:
-            LedgerError: IMPORT_REFUSED or IMPORT_CONFLICT, before anything is sent;
+            LedgerError: as `ImportPlan.check`, before anything is sent;
                 IMPORT_INCOMPLETE, with the cause and what was recorded.
         """
         from twinledger.client.importing.importer import Importer  # noqa: PLC0415
@@ -94,7 +94,7 @@ class Imports:
         """Calls `plan` and `run`. Whatever the plan leaves out or warns of is a `LedgerWarning`."""
         plan = await self.plan(*sources, timeout_seconds=timeout_seconds, **options)
         plan.check()
-        warn(f"Not imported: {count:,} {what}." for what, count in plan.losses.items())
+        warn(f"Not imported: {what} ({count:,})." for what, count in plan.losses.items())
         warn(f"Refused: {each}" for each in plan.refusals)
         warn(f"Conflict: {each}" for each in plan.conflicts)
         warn(plan.warnings)

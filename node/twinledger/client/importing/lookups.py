@@ -93,11 +93,15 @@ def whole(twin: TwinSummary | None) -> Twin | None:
 class ModelLibrary:
     """The models of an import and the registered ones, compiled when first needed."""
 
-    def __init__(self, reads: Reads, imported: Iterable[Model]) -> None:
+    def __init__(self, reads: Reads) -> None:
         self._reads = reads
-        self._models = {each.id: each for each in imported}
+        self._models: dict[str, Model] = {}
         self._compiled: dict[str, CompiledModel] = {}
         self._known: dict[str, KnownModel] = {}
+
+    def add(self, models: Iterable[Model]) -> None:
+        """Adds the models that the import will register."""
+        self._models |= {each.id: each for each in models}
 
     async def load(self, model_ids: Iterable[str], timeout_seconds: float | None) -> None:
         """Reads the registered ones among some models, and all that any model needs."""

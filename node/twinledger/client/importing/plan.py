@@ -128,8 +128,10 @@ class ImportPlan:
         """Raises what `Imports.run` would raise before it sends anything.
 
         Raises:
-            LedgerError: IMPORT_REFUSED or IMPORT_CONFLICT.
+            LedgerError: NAMESPACE_DENIED, IMPORT_REFUSED or IMPORT_CONFLICT.
         """
+        if self._work is not None and self._work.comparison.denial:
+            raise LedgerError(Code.NAMESPACE_DENIED, self._work.comparison.denial)
         if self.refusals and not self.skip_refused:
             raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals))
         if self.conflicts and self.on_conflict is OnConflict.STOP:
@@ -160,7 +162,7 @@ class ImportPlan:
                 yield f"  new {plural(new, *nouns)}    there already {present:,}"
         if self.losses:
             yield "Not imported:"
-            yield from (f"  {count:,} {what}" for what, count in self.losses.items())
+            yield from (f"  {what}: {count:,}" for what, count in self.losses.items())
         yield from _section(_CONFLICT_HEADINGS[self.on_conflict], self.conflicts)
         yield from _section("Refused:", self.refusals)
         yield from (f"Warning: {each}" for each in self.warnings)

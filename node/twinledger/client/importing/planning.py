@@ -1,6 +1,7 @@
 """Compares staged data with the ledger, and describes the outcome as a plan."""
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
@@ -19,26 +20,35 @@ from twinledger.client.importing.delivery import (
 )
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
-from twinledger.client.importing.plan import Choices, ImportCounts, ImportPlan, ProgressCallback
+from twinledger.client.importing.plan import (
+    Choices,
+    ImportCounts,
+    ImportPlan,
+    OnConflict,
+    ProgressCallback,
+)
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
 from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
-from twinledger.client.models import new_models, packed, parse_documents
+from twinledger.client.models import packed, parse_documents
 from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.sending.sender import Sender
 from twinledger.client.writing.doubts import doubts
 from twinledger.client.writing.labels import label_warning
+from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.exchange.records import Position, TwinEntry
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id, twin_name
 from twinledger.rule_text.coverage import mistaken_for
+from twinledger.twins.models.describing import difference
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
@@ -49,6 +59,8 @@ _TRIED_MAX: Final = 50
 _TURN: Final = 2_000
 """After so many twins the event loop gets a turn, so that Ctrl-C and progress arrive."""
 _LABELS_MAX: Final = 1_000
+_SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
+_OTHER_MODEL: Final = "the model is registered with other content, and models never change"
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,17 +169,12 @@ class Planner:
         models: Sequence[Model] = ()
         if staging.documents:
             models = await parse_documents(reads, staging.documents, self._seconds)
-        library = ModelLibrary(reads, models)
+        library = ModelLibrary(reads)
         existing = await existing_twins(reads, named, changed, note)
         comparison = Comparison(
             staging, agreed.limits, self._request.choices.on_conflict, existing, library
         )
-        new = await new_models(reads, models, self._seconds) if models else []
-        if new:
-            member = names.member_of(self._sender.signer().identity)
-            require_namespaces(agreed, member, [each.id for each in new])
-        comparison.new["models"], comparison.present["models"] = len(new), len(models) - len(new)
-
+        new = await self._new_models(comparison, models, agreed)
         entries = staging.twins | self._implied_twins(comparison)
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}
         model_ids = await self._model_ids(comparison, entries, models)
@@ -192,6 +199,37 @@ class Planner:
             await samples.add(series)
         return [*_model_writes(new, comparison)], comparison
 
+    async def _new_models(
+        self, comparison: Comparison, models: Sequence[Model], agreed: Consortium
+    ) -> list[Model]:
+        """Returns the models to register. Where an id is taken, the ledger's model counts."""
+        if not models:
+            return []
+        registered = await self._reads.models([each.id for each in models], self._seconds)
+        new = [each for each in models if each.id not in registered]
+        comparison.library.add(new)
+        comparison.new["models"] = len(new)
+        for model in (each for each in models if each.id in registered):
+            if (known := registered[model.id].model) == model:
+                comparison.present["models"] += 1
+                continue
+            problem = Position(model.id), _OTHER_MODEL, f"yours {difference(known, model)}"
+            if comparison.on_conflict is OnConflict.WRITE:
+                comparison.refuse(*problem)
+            else:
+                comparison.conflict(*problem)
+        if comparison.present["models"] < len(registered):
+            await comparison.library.load((), self._seconds)
+            for model in new:  # it raises for one that does not fit the ledger's version
+                comparison.library.get(model.id)
+        if new:
+            member = names.member_of(self._sender.signer().identity)
+            try:
+                require_namespaces(agreed, member, [each.id for each in new])
+            except LedgerError as error:  # the rest of the plan is worth seeing before a vote
+                comparison.denial = error.detail
+        return new
+
     def _implied_twins(self, comparison: Comparison) -> dict[str, list[TwinEntry]]:
         """Returns entries for the twins that are to be created although no file describes them."""
         staging, model = self._staging, self._request.model
@@ -213,11 +251,16 @@ class Planner:
         self, comparison: Comparison, entries: dict[str, list[TwinEntry]], models: Sequence[Model]
     ) -> dict[str, str]:
         """Returns what to write for each model that a file names otherwise than the ledger does."""
-        of_tables = {it.model: it.is_from_table for of_twin in entries.values() for it in of_twin}
+        of_tables = {
+            entry.model: entry.is_from_table
+            for twin_id, of_twin in entries.items()
+            for entry in of_twin
+            if entry.model != comparison.models.get(twin_id)
+        }
         labels = [each for each in of_tables if each and not each.startswith(CHECKED_PREFIX)]
-        if not labels:
-            return {}
-        known = {*await model_parents(self._reads), *(each.id for each in models)}
+        known = {each.id for each in models}
+        if any(map(_SHORT_NAME.fullmatch, labels)):  # no list is proven to be complete anyway
+            known.update(await model_parents(PlainReads(self._session)))
         model_ids = {}
         for number, label in enumerate(labels):
             meant = mistaken_for(label, known) if number < _LABELS_MAX else []

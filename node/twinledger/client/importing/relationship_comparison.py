@@ -5,6 +5,7 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.findings import TWIN_REFUSED
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
@@ -65,7 +66,7 @@ class RelationshipComparison:
         for end in (source, target):
             if end not in comparison.models:
                 if end in comparison.refused_twins:
-                    return "a twin at one end of the relationship is refused"
+                    return TWIN_REFUSED
                 return (
                     "a relationship names a twin that does not exist; --create-missing creates it"
                 )

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.findings import value_text
+from twinledger.client.importing.findings import TWIN_REFUSED, value_text
 from twinledger.client.importing.fitting import KnownModel, identity
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.spool import Hour
@@ -85,7 +85,7 @@ class SampleComparison:
         """Returns why no sample of a series can be recorded, if so."""
         comparison, twin_id = self._comparison, series.twin_id
         if twin_id not in comparison.models:
-            return "the twin of the samples is refused"
+            return TWIN_REFUSED
         if model := comparison.model_of(twin_id):
             try:
                 model.compiled.series_type(series.path)

@@ -28,7 +28,7 @@ _SECTIONS: Final = {
     Section.DESIRED: operation_pb2.SECTION_DESIRED,
 }
 _ABSENT: Final = object()
-_MODEL_MISSING: Final = "is not registered; import its DTDL file or folder in the same command"
+_MODEL_MISSING: Final = "the model is not registered; add its DTDL file or folder to the import"
 
 
 class _RefusedError(Exception):
@@ -92,7 +92,7 @@ class TwinComparison:
         comparison, label = self._comparison, _model_named(entries)
         model = comparison.models[twin_id] = self._model_ids.get(label, label)
         if model.startswith(CHECKED_PREFIX) and comparison.model_of(twin_id) is None:
-            raise _RefusedError(f"the model {model} {_MODEL_MISSING}", "")
+            raise _RefusedError(_MODEL_MISSING, model)
         if self._requires_models and not model.startswith(CHECKED_PREFIX):
             cause = "this ledger requires a registered model for every twin; --model names one"
             raise _RefusedError(cause, "")

@@ -1,0 +1,190 @@
+"""An import of samples shows its plan, asks, and never records a sample twice."""
+
+import csv
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+from tests.support.twins.dtdl import content, interface
+from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
+from twinledger.client.importing import sample_comparison
+from twinledger.ledger.limits import HOUR_US
+
+START_US = 20_000 * 24 * HOUR_US
+
+
+def table(values, step_us=HOUR_US // 2, series="flow"):
+    rows = (f"{Timestamp(START_US + n * step_us).isoformat()},{v}" for n, v in enumerate(values))
+    return [f"time,{series}", *rows]
+
+
+def refused_rows(name="data.csv.refused.csv"):
+    with Path(name).open(encoding="utf-8-sig", newline="") as stream:
+        return [*csv.reader(stream)][1:]
+
+
+def test_a_loggers_file_is_shown_and_recorded_after_a_yes(command, file, ledger):
+    name = file(
+        "Logger 7",
+        "Zeit;Temp, °C;Motor current",
+        "13.03.2026 09:50;73,9;4,5",
+        "13.03.2026 09:55;;4,75",
+    )
+    words = "import", name, "--twin", "AHU 1/2", "--zone", "Europe/Berlin"
+    declined = command(*words, text="n\n")
+    assert declined.exit_code == 1
+    assert "2026-03-13T08:50:00Z" in declined.stdout
+    line = "new 3 samples in 2 series    there already 0    gaps left out 1    conflicts 0"
+    assert line in declined.stdout
+    assert "created empty: AHU 1/2" in declined.stdout
+    assert command(*words).exit_code == 2  # nobody answers
+    assert command(*words, "--dry-run").exit_code == 0
+    assert not [*ledger.twins.summaries(prefix="AHU")]
+    assert "Recorded 1 twin, 3 samples" in command(*words, text="y\n").stdout
+    first = int(datetime(2026, 3, 13, 8, 50, tzinfo=UTC).timestamp()) * 10**6
+    assert [*ledger.twins.samples("AHU 1/2", "Temp, °C")] == [(first, 73.9)]
+    assert ledger.twins.samples("AHU 1/2", "Motor current").values == [4.5, 4.75]
+    again = command(*words)
+    assert "there already 3" in again.stdout
+    assert "There is nothing to record." in again.stdout
+
+
+def test_saved_options_read_the_next_file_also_from_standard_input(command, file, ledger):
+    options = "--twin", "saved", "--time-format", "s"
+    name = file("time,flow", "1772355000,1.5")
+    assert command("import", name, *options, "--save-mapping", "m.toml", "--yes").exit_code == 0
+    more = "time,flow\n1772355300,2.5\n"
+    assert command("import", "-", "--mapping", "m.toml", text=more).exit_code == 2
+    done = command("import", "-", "--mapping", "m.toml", "--yes", "--json", text=more)
+    assert json.loads(done.stdout)["result"]["recorded"]["samples"] == 1
+    assert ledger.twins.samples("saved", "flow").values == [1.5, 2.5]
+
+
+def test_a_file_that_has_grown_is_compared_by_digests_alone(file, ledger, monkeypatch):
+    ledger.imports.load(file(*table([1, 2.5, 3])), twin="grown")
+    monkeypatch.delattr(sample_comparison, "read_samples")
+    plan = ledger.imports.plan(file(*table([1.0, 2.5, 3, 4, 5])), twin="grown")
+    assert (plan.new.samples, plan.present.samples) == (2, 3)
+    ledger.imports.run(plan)
+    assert ledger.twins.samples("grown", "flow").values == [1, 2.5, 3, 4, 5]
+
+
+def test_samples_between_recorded_ones_are_added_in_any_order_of_the_file(file, ledger):
+    header, *rows = table(range(12), HOUR_US // 6)
+    ledger.imports.load(file(header, *rows[1::3]), twin="between")
+    result = ledger.imports.load(file(header, *reversed(rows), rows[0]), twin="between")
+    assert result.recorded.samples == 8
+    assert [value for _, value in sorted(ledger.twins.samples("between", "flow"))] == [*range(12)]
+
+
+@pytest.mark.parametrize(("choice", "values"), [("skip", [1, 2, 3]), ("write", [1, 2, 3, 9])])
+def test_another_value_for_a_recorded_time_stops_until_an_option_decides(
+    command, file, ledger, choice, values
+):
+    twin = f"corrected-{choice}"
+    ledger.imports.load(file(*table([1, 2])), twin=twin)
+    words = "import", file(*table([1, 9, 3])), "--twin", twin, "--yes"
+    stopped = command(*words)
+    assert (stopped.exit_code, "IMPORT_CONFLICT" in stopped.stderr) == (1, True)
+    assert "is 2 and 9" in stopped.stdout
+    assert [row[1] for row in refused_rows()] == ["3"]
+    assert ledger.twins.samples(twin, "flow").values == [1, 2]
+    for _ in range(2):
+        assert command(*words, "--on-conflict", choice).exit_code == 0
+        assert sorted(ledger.twins.samples(twin, "flow").values) == values
+
+
+def test_a_time_with_two_values_in_one_file_is_a_conflict_and_neither_is_chosen(file, ledger):
+    header, first, second = table([1, 2])
+    name = file(header, first, second, second[:-1] + "7", first)
+    plan = ledger.imports.plan(name, twin="twofold", on_conflict="skip")
+    assert (plan.repeats, [each.count for each in plan.conflicts]) == (1, [1])
+    ledger.imports.run(plan)
+    assert ledger.twins.samples("twofold", "flow").values == [1]
+
+
+def test_refused_rows_are_grouped_and_listed_and_stop_the_import(command, file, ledger):
+    rows = ["1969-07-20T20:17:00Z,1", "2999-01-01T00:00:00Z,2", "2999-01-01T00:01:00Z,-3"]
+    words = "import", file(*table([4]), *rows), "--twin", "=A1+B2", "--yes"
+    stopped = command(*words)
+    assert (stopped.exit_code, "--skip-refused" in stopped.stderr) == (1, True)
+    assert "2 x the time is in the future" in stopped.stdout
+    listed = refused_rows()
+    assert [row[1] for row in listed] == ["3", "4", "5"]
+    assert listed[2][5:] == ['"=A1+B2"', "flow", "-3"]
+    assert not [*ledger.twins.summaries(prefix="=A1")]
+    assert command(*words, "--skip-refused").exit_code == 0
+    assert ledger.twins.samples("=A1+B2", "flow").values == [4]
+
+
+def test_the_list_of_refused_rows_replaces_no_other_file(command, file):
+    name = file("time,flow", "2999-01-01T00:00:00Z,2")
+    done = command("import", name, "--twin", "careful", "--refused", name)
+    assert "could not be listed" in done.stdout
+    assert Path(name).read_text().startswith("time,flow")
+
+
+def test_a_model_gives_cells_their_types_and_refuses_what_it_lacks(file, ledger):
+    state = {
+        "@type": "Enum",
+        "valueSchema": "integer",
+        "enumValues": [{"name": "idle", "enumValue": 0}, {"name": "busy", "enumValue": 1}],
+    }
+    schemas = {"code": "string", "on": "boolean", "count": "integer", "state": state}
+    parts = [content("Telemetry", name, schema=schema) for name, schema in schemas.items()]
+    ledger.models.add(interface(*parts, model_id="dtmi:utility:Typed;1"))
+    header, first, second = table(["71,1,5.0,busy,1", "72,0,5.5,idle,1"], series="code,on,count")
+    options = {"twin": "typed", "model": "dtmi:utility:Typed;1", "skip_refused": True}
+    name = file(f"{header},state,other", first, second)
+    plan = ledger.imports.plan(name, **options)
+    assert [(each.count, each.cause.split(", ")[1][:16]) for each in plan.refusals] == [
+        (2, "other is not def"),
+        (1, "count must be an"),
+    ]
+    ledger.imports.run(plan)
+    values = {each: ledger.twins.samples("typed", each).values for each in schemas}
+    assert values == {"code": ["71", "72"], "on": [True, False], "count": [5], "state": [1, 0]}
+    assert not ledger.imports.plan(name, **options).new.total
+
+
+def test_a_dense_hour_keeps_its_order_over_many_transactions(file, ledger):
+    values = [number + 0.5 for number in range(60_000)]
+    reports = []
+    result = ledger.imports.load(
+        file(*table(values, 10_000)), twin="dense", progress=lambda *each: reports.append(each)
+    )
+    assert result.transactions > 4
+    assert ledger.twins.samples("dense", "flow").values == values
+    recording = [each[1:] for each in reports if each[0] == "Recording"]
+    assert (recording[0], recording[-1]) == ((0, 60_001), (60_001, 60_001))
+
+
+def test_dataframes_go_in_and_come_out(ledger):
+    times = pd.date_range("2026-03-29 01:30", periods=3, freq="30min", tz="Europe/Berlin")
+    frame = pd.DataFrame({"flow": [1.5, None, 3.5], "starts": [1, 2**60 + 1, 3]}, index=times)
+    assert ledger.imports.load(frame, twin="framed").recorded.samples == 5
+    assert ledger.imports.load(frame["flow"].rename("head"), twin="framed").recorded.samples == 2
+    with pytest.raises(LedgerError, match="zone") as ambiguous:
+        ledger.imports.load(frame.tz_localize(None), twin="framed")
+    assert ambiguous.value.code is Code.FILE_AMBIGUOUS
+    starts = ledger.twins.samples("framed", "starts").to_frame()
+    assert [*starts["value"].items()] == [*frame["starts"].items()]
+    hours = to_frame(
+        ledger.twins.hourly_totals("framed", "flow", times[1], times[1] + pd.Timedelta("1h"))
+    )
+    assert hours.loc[times[1], "max"] == 3.5
+
+
+def test_a_load_warns_of_what_it_leaves_out(file, ledger):
+    name = file(*table([1]), "2999-01-01T00:00:00Z,2")
+    with pytest.warns(LedgerWarning, match="Refused: 1 x the time is in the future"):
+        ledger.imports.load(name, twin="warned", skip_refused=True)
+
+
+def test_a_wrong_option_is_refused_before_anything_is_read(ledger):
+    for options, text in (({"zome": "UTC"}, "did you mean zone"), ({"on_conflict": "y"}, "skip")):
+        with pytest.raises(LedgerError, match=text):
+            ledger.imports.plan("absent.csv", **options)

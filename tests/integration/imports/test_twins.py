@@ -1,0 +1,146 @@
+"""An import of twins orders its work, foresees refusals, and changes nothing unasked."""
+
+import json
+
+import pytest
+
+from tests.support.twins.dtdl import content, interface, prop
+from twinledger.client import Code, LedgerError, connect_sync, operations, to_frame
+from twinledger.client.importing import lookups
+from twinledger.client.reading import twin_requests
+
+REGISTER = {"id": "Tag", "relate": "locatedIn=Room"}
+
+
+def causes(problems):
+    return {each.cause: each.count for each in problems}
+
+
+def test_models_twins_and_relationships_go_in_whatever_the_order_of_files(command, file, ledger):
+    located = content("Relationship", "locatedIn", target="dtmi:utility:Room;1")
+    models = [
+        interface(prop("serial", "string"), prop("power"), located, model_id="dtmi:utility:Fan;1"),
+        interface(model_id="dtmi:utility:Room;1"),
+    ]
+    rows = "Tag,Type,serial,power,Room", "Kühler-1,Fan,71,5,Raum 1", "Raum 1,Room,,,"
+    files = file(*rows), file(json.dumps(models), name="models.json")
+    options = "--id", "Tag", "--model-column", "Type", "--relate", "locatedIn=Room", "--yes"
+    done = command("import", *files, *options)
+    assert "the model Fan is written as dtmi:utility:Fan;1" in done.stdout
+    assert "Recorded 2 models, 2 twins, 1 relationship" in done.stdout
+    fan = ledger.twins.get("Kühler-1")
+    assert (fan.model, fan.reported) == ("dtmi:utility:Fan;1", {"serial": "71", "power": 5.0})
+    assert fan.relationships[0].target_id == ledger.twins.get("Raum 1").id
+    assert "There is nothing to record." in command("import", *files, *options).stdout
+    frame = to_frame(ledger.twins.list(model="dtmi:utility:Fan;1"))
+    assert frame.loc["Kühler-1", "serial"] == "71"
+
+
+def test_a_changed_property_is_a_conflict_and_a_new_one_is_added(file, ledger):
+    ledger.twins.create("changed", set={"a": 1, "b": True, "site": {"town": "Ulm"}})
+    name = file("Tag,a,b,site/town,site/floor", "changed,1.0,1,Ulm,2")
+    with pytest.raises(LedgerError, match="b of changed is True, not 1") as stopped:
+        ledger.imports.load(name, id="Tag")
+    assert stopped.value.code is Code.IMPORT_CONFLICT
+    expected = {"a": 1, "b": True, "site": {"town": "Ulm", "floor": 2}}
+    ledger.imports.run(ledger.imports.plan(name, id="Tag", on_conflict="skip"))
+    assert repr(ledger.twins.get("changed").reported["b"]) == "True"
+    assert ledger.twins.get("changed").reported == expected
+    ledger.imports.run(ledger.imports.plan(name, id="Tag", on_conflict="write"))
+    assert repr(ledger.twins.get("changed").reported["b"]) == "1"
+
+
+def test_a_target_that_nobody_describes_is_created_only_on_request(file, ledger):
+    name = file("Tag,Room", "lonely,room-9")
+    (refusal,) = ledger.imports.plan(name, **REGISTER).refusals
+    assert "--create-missing" in refusal.cause
+    result = ledger.imports.load(name, **REGISTER, create_missing=True)
+    assert (result.recorded.twins, result.recorded.relationships) == (2, 1)
+
+
+def test_the_limit_on_relationships_is_foreseen_also_across_imports(file, ledger):
+    rows = [f"spoke-{number},hub" for number in range(1_001)]
+    plan = ledger.imports.plan(file("Tag,Room", "hub,", *rows), **REGISTER, skip_refused=True)
+    limit = "one member may add 1,000 relationships to a twin; a vote can raise max_relationships"
+    assert causes(plan.refusals) == {limit: 1}
+    assert ledger.imports.run(plan).recorded.relationships == 1_000
+    (warning,) = ledger.imports.plan(file("Tag,Room", "late,hub"), **REGISTER).warnings
+    assert "max_relationships" in warning
+
+
+def test_existing_twins_are_found_between_pages_of_others(file, ledger, monkeypatch):
+    monkeypatch.setattr(lookups, "PAGE_SIZE", 20)
+    monkeypatch.setattr(twin_requests, "PAGE_SIZE", 20)
+    ledger.submit(*(operations.create_twin(f"many-{number:03}") for number in range(0, 240, 2)))
+    rows = [f"many-{number:03}" for number in (*range(40), *range(200, 260))]
+    plan = ledger.imports.plan(file("Tag", *rows), id="Tag")
+    assert (plan.present.twins, plan.new.twins) == (40, 60)
+
+
+def test_a_twin_that_does_not_fit_is_refused_with_its_relationships(file, ledger):
+    model = "dtmi:utility:Strict;1"
+    ledger.models.add(
+        interface(prop("n", "integer"), content("Relationship", "locatedIn"), model_id=model)
+    )
+    name = file("Tag,n,Room", "fits,1,misfit", "misfit,1.5,", "=,2,", "a" * 200 + ",3,")
+    plan = ledger.imports.plan(name, **REGISTER, model=model)
+    assert (plan.new.twins, plan.new.relationships) == (2, 0)
+    assert [cause[:14] for cause in sorted(causes(plan.refusals))] == [
+        "BAD_TWIN_ID: T",
+        "a twin that it",
+        "in dtmi:utilit",
+    ]
+    absent = ledger.imports.plan(name, id="Tag", model="dtmi:utility:Absent;1")
+    assert "is not registered" in absent.refusals[0].cause
+
+
+def test_a_twin_too_large_for_one_transaction_arrives_whole(file, ledger):
+    values = {f"p{number}": f"text {number} " * 40 + "end" for number in range(900)}
+    ledger.imports.load(
+        file(",".join(["Tag", *values]), ",".join(["large", *values.values()])), id="Tag"
+    )
+    assert ledger.twins.get("large").reported == values
+
+
+def test_a_private_property_is_never_sent_in_plain(file, ledger):
+    ledger.twins.create("secret", set={"price": 5}, readers=[])
+    plan = ledger.imports.plan(file("Tag,price", "secret,6"), id="Tag", on_conflict="write")
+    assert not plan.new.total
+    assert "would make it public" in plan.refusals[0].cause
+
+
+def test_a_missing_right_shows_in_the_plan(file, layout, ledger):
+    ledger.twins.create("theirs")
+    name = file("time,flow", "2026-03-01T08:00:00Z,1")
+    with connect_sync(
+        profile=layout.profile, identity=layout.identity("maintenance/admin")
+    ) as other:
+        plan = other.imports.plan(name, twin="theirs")
+    assert "ACCESS_DENIED" in plan.refusals[0].cause
+
+
+def test_a_rejection_that_no_plan_foresaw_stops_the_run_or_is_left_out(file, ledger):
+    name = file("Tag,Room", *(f"raced-{number},raced-0" for number in range(8)))
+    plans = [ledger.imports.plan(name, **REGISTER, skip_refused=each) for each in (False, True)]
+    ledger.twins.create("raced-5")
+    with pytest.raises(LedgerError, match=r"recorded nothing.*TWIN_EXISTS") as stopped:
+        ledger.imports.run(plans[0])
+    assert stopped.value.code is Code.IMPORT_INCOMPLETE
+    plan = ledger.imports.plan(name, **REGISTER, skip_refused=True)
+    ledger.twins.create("raced-3")
+    result = ledger.imports.run(plan)
+    assert (result.recorded.twins, result.recorded.relationships) == (6, 7)
+    assert [each.count for each in result.rejections] == [1, 1]
+    assert ledger.imports.run(plans[1]).recorded.total == 1
+
+
+def test_a_model_with_other_content_is_a_conflict_and_the_ledgers_version_counts(file, ledger):
+    model = "dtmi:utility:Settled;1"
+    ledger.models.add(interface(prop("n", "string"), model_id=model))
+    other = file(json.dumps(interface(prop("n", "integer"), model_id=model)), name="model.json")
+    files = other, file("Tag,n", "settled,7")
+    with pytest.raises(LedgerError, match=r"IMPORT_CONFLICT.*models never change"):
+        ledger.imports.load(*files, id="Tag", model=model)
+    assert ledger.imports.plan(*files, id="Tag", model=model, on_conflict="write").refusals
+    ledger.imports.run(ledger.imports.plan(*files, id="Tag", model=model, on_conflict="skip"))
+    assert ledger.twins.get("settled").reported == {"n": "7"}
