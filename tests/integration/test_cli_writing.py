@@ -235,3 +235,19 @@ def test_a_model_with_properties_of_a_relationship_is_told_that_they_are_not_sto
     file = write_lines("duct.json", {**model, "contents": [feeds]})
     for verb in ("check", "add"):
         assert "cannot store: feeds.medium" in run("model", verb, file).stderr
+
+
+def test_another_value_for_a_recorded_time_stops_until_an_option_decides(run: Run) -> None:
+    json_of(run, "twin", "create", "meter")
+    record = ("twin", "record", "meter", "kWh °", "--csv", "a.csv", "--zone", "Europe/Berlin")
+    Path("a.csv").write_text("2020-01-01 08:50;73,9\n2020-01-01 08:55;74,1\n2020-01-01 09:00;\n")
+    assert "1 gap left out." in run(*record).stdout
+    Path("a.csv").write_text("2020-01-01 08:50;73,9\n2020-01-01 08:55;47,1\n2020-01-01 09:00;5\n")
+    stopped = run(*record).stderr
+    assert "IMPORT_CONFLICT" in stopped
+    assert "1 time already has another value. Line 2 of a.csv has 47.1" in stopped
+    for choice, counts in (("skip", (1, 1, 1)), ("write", (1, 2, 0))):
+        answer = json_of(run, *record, "--on-conflict", choice)
+        assert (answer["recorded"], answer["skipped"], answer["conflicts"]) == counts
+    printed = run("twin", "samples", "meter", "kWh °").stdout.splitlines()
+    assert printed[-1] == "2020-01-01T07:55:00Z,47.1"

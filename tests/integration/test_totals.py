@@ -356,4 +356,10 @@ def test_samples_are_checked_whatever_the_type_of_their_numbers_and_the_page_nam
     texts = user.proof(f"pump secret {FIRST_DAY} --hourly", "secret.proof")
     states = [f"{START + 3},on\n", f"{START + 4},off\n"]
     assert user.check(texts, states).exit_code == 0
-    assert user.check(texts, states[::-1]).exit_code == 1
+    assert "after its samples are sorted by time" in user.check(texts, states[::-1]).stdout
+    assert user.check(texts, [f"{START + 3},off\n", f"{START + 4},on\n"]).exit_code == 1
+    assert "add --drop-repeats" in user.check(texts, [*states, states[0]]).stderr
+    options = ("--samples", user.folder / "samples.csv", "--drop-repeats", "--gap", "?")
+    lenient = user.verify(texts, *options).stdout
+    assert "NOT COUNTED: 1 line with the same time and value" in lenient
+    assert "It was read with --gap '?'." in lenient

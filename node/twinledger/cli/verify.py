@@ -15,13 +15,17 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.cli.shell.sample_files import parse_samples
+from twinledger.cli.shell.sample_files import SampleFile, parse_samples
+from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import argument
 from twinledger.files import durable
 from twinledger.files.text import as_signed, as_written
 from twinledger.ledger.content.header import read_chunks
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
 from twinledger.proofs import traces
@@ -30,9 +34,10 @@ from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.checking.totals import check_samples
+from twinledger.proofs.checking.totals import check_samples, order_of_recording
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins import state_kinds
 
 _FAILURES: Final = {
@@ -105,6 +110,13 @@ twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
     metavar="OUT",
     help="Also write a page to print. If the check fails, an earlier page there is removed.",
 )
+@click.option("--text", is_flag=True, help="Read each value of --samples as a text, such as 0071.")
+@click.option(
+    "--drop-repeats",
+    is_flag=True,
+    help="Count lines of --samples with the same time and value once, as an import does.",
+)
+@series_options
 def verify(
     *,
     file: BinaryIO,
@@ -114,6 +126,9 @@ def verify(
     samples: BinaryIO | None,
     attached: BinaryIO | None,
     page: Path | None,
+    text: bool,
+    drop_repeats: bool,
+    mapping: TableMapping,
 ) -> None:
     """Checks a proof file and says what it proves, who signed, and what it does not prove.
 
@@ -124,6 +139,8 @@ def verify(
     prints it for their founding file. Never copy it from the proof, or take it only from whoever
     sent the proof: anybody can invent a ledger, with an id and proofs that fit.
     """
+    if samples is None and (text or drop_repeats or mapping.given()):
+        raise click.UsageError("the options for tables need --samples CSV")
     if page is not None:
         _remove_earlier_page(page)
     inputs = Inputs(
@@ -135,6 +152,10 @@ def verify(
     )
     with _reporting_failure():
         proven = _check(inputs)
+        if inputs.samples is not None:
+            proven = _with_samples(
+                proven, inputs.samples, mapping, as_text=text, drops_repeats=drop_repeats
+            )
         if attached is not None:
             proven = with_file(proven, Path(_name(attached)).name, read_chunks(attached))
     if page is not None:
@@ -179,20 +200,66 @@ def _check(inputs: Inputs) -> Proven:
     if recovery is not None:
         epoch = verify_recovery(recovery, proven.chain_id)
         check_not_truncated(proven.claim.header.height, proven.certificate, epoch)
-    return proven if inputs.samples is None else _with_samples(proven, inputs.samples)
+    return proven
 
 
 def _decode(raw: bytes) -> object:
     return traces.decode_trace(raw) if raw.startswith(traces.FIRST_LINE) else Bundle.decode(raw)
 
 
-def _with_samples(proven: Proven, file: InputFile) -> Proven:
+def _with_samples(
+    proven: Proven, file: InputFile, mapping: TableMapping, *, as_text: bool, drops_repeats: bool
+) -> Proven:
     """Checks a file of samples, and returns the result with that fact added."""
-    samples = parse_samples(file.path, file.raw)
-    outside = check_samples(proven.disclosed, samples.times_us, samples.values)
-    fact = {"name": file.label, "sha256": file.sha256, "outside": outside}
+    series = path_name(proven.claim.facts.get("totals", {}).get("series", ""))
+    samples = parse_samples(file.path, file.raw, mapping, series, as_text=as_text)
+    try:
+        outside, sorted_hours, repeats = _compare(proven, samples, drops_repeats=drops_repeats)
+    except LedgerError as error:
+        with suppress_codes(error.code):
+            _compare(proven, samples, drops_repeats=True)
+            error.detail += ". Without its exact repeats it agrees: add --drop-repeats"
+        raise
+    options = mapping.given() | ({"text": True} if as_text else {})
+    remarks = list(_remarks(samples, options, sorted_hours, repeats))
+    fact = {"name": file.label, "sha256": file.sha256, "outside": outside, "remarks": remarks}
     return replace(
         proven, claim=replace(proven.claim, facts={**proven.claim.facts, "samples": fact})
+    )
+
+
+def _compare(proven: Proven, samples: SampleFile, *, drops_repeats: bool) -> tuple[int, int, int]:
+    """Returns how many samples lie outside the range, hours were sorted, and repeats dropped."""
+    order, sorted_hours = order_of_recording(
+        proven.disclosed, samples.times_us, samples.values, drops_repeats=drops_repeats
+    )
+    times_us, values = [samples.times_us[i] for i in order], [samples.values[i] for i in order]
+    outside = check_samples(proven.disclosed, times_us, values)
+    return outside, sorted_hours, len(samples.lines) - len(order)
+
+
+def _remarks(
+    samples: SampleFile, options: dict[str, Any], sorted_hours: int, repeats: int
+) -> Iterator[str]:
+    """Yields what the reader must know about how the file was read before it agreed."""
+    if sorted_hours:
+        hours = plural(sorted_hours, "hour")
+        yield f"In {hours} it agrees after its samples are sorted by time."
+    if repeats:
+        yield f"NOT COUNTED: {plural(repeats, 'line')} with the same time and value as another."
+    if samples.gaps:
+        yield f"NOT CHECKED: {plural(samples.gaps, 'gap')} left out."
+    if options:
+        yield f"It was read with {_options_text(options)}."
+    for note in samples.notes:
+        yield f"How it was read: {note.removeprefix(samples.name + ': ')}."
+
+
+def _options_text(options: dict[str, Any]) -> str:
+    return " ".join(
+        f"--{key.replace('_', '-')}" + ("" if each is True else f" {argument(str(each))}")
+        for key, value in options.items()
+        for each in (value if isinstance(value, tuple) else [value])
     )
 
 

@@ -200,7 +200,7 @@ def test_one_value_is_dated_now_and_fills_one_line_of_the_history(world: World) 
 def test_a_failed_import_names_its_line(world: World) -> None:
     record = ("record", "pump-9", "flow", "--csv", "-", "--force")
     assert "line 2: a sample" in world.run(*record, text="2013-01-01,1\n2999-01-01,2").stderr
-    assert "stopped at line 2 of standard input" in world.run(*record, text="t,v\n5,1").stderr
+    assert "stopped at line 2 of standard input" in world.run(*record, text="t,v\n2013-01-01,1").stderr
 
 
 @pytest.mark.full

@@ -5,10 +5,10 @@ import time
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import click
 
@@ -33,6 +33,7 @@ from twinledger.cli.shell.sample_files import (
     sample_lines,
     sample_value,
 )
+from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.model_values import as_meant, fitted_to_model, registered_model
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
@@ -49,14 +50,35 @@ from twinledger.client import (
 from twinledger.client.connection.warning import redirected
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.writing.enums import enum_values
+from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.describing import parts_by_path
 
 _RESUME: Final = "The same command, without --force, records what is missing."
-_Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Recorded:
+    """What was recorded, and how many lines were left out for a conflict."""
+
+    samples: Samples
+    receipts: Sequence[TransactionReceipt]
+    conflicts: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _Sending:
+    """The options that say how a file is sent."""
+
+    force: bool
+    on_conflict: str
+    one_by_one: bool
+    dry_run: bool
 
 
 @exampled_command(
@@ -64,6 +86,7 @@ _Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
 twinledger twin record pump-7 temperature 73.9
 twinledger twin record pump-7 temperature --csv readings.csv
 twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
+twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone Europe/Berlin
 """,
     context_settings=NEGATIVE_VALUES,
 )
@@ -74,15 +97,23 @@ twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
     "--csv",
     "file",
     type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
-    help="A file with a time and a value on each line, or - for standard input.",
+    help="A table of times and values (CSV, xlsx or Parquet), or - for standard input.",
 )
 @click.option("--text", is_flag=True, help="Record each value as a text, such as the code 0071.")
 @click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
+@click.option(
+    "--on-conflict",
+    type=click.Choice(["stop", "skip", "write"]),
+    default="stop",
+    show_default=True,
+    help="What to do if a time already has another value. With write, both count.",
+)
 @click.option(
     "--one-by-one",
     is_flag=True,
     help="Send each sample in a transaction of its own, so that rules see every one. Much slower.",
 )
+@series_options
 @dry_run_option
 @writing_options
 def record(
@@ -92,22 +123,29 @@ def record(
     file: Path | None,
     text: bool,
     force: bool,
+    on_conflict: str,
     one_by_one: bool,
+    mapping: TableMapping,
     dry_run: bool,
     connection: Connection,
 ) -> None:
     """Adds samples to a series of a twin: one VALUE dated now, or all those of a file.
 
     A line of the file looks like 2027-03-01 08:00:00,73.9 and the first may be a header. Times
-    without a zone are UTC. Nothing is sent unless every line is valid.
+    without a zone are UTC, unless --zone says otherwise. Of several columns, the one that is named
+    like SERIES is taken. Gaps are left out. Nothing is sent unless every other line is valid.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
-    Another value for a recorded time corrects nothing: both count, and a warning says so.
+    Another value for a recorded time corrects nothing: both would count, so it stops the command.
     A dry run takes as many samples as fit one transaction.
     """
     if (value is None) == (file is None):
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
-    content = None if file is None else read_samples(file, as_text=text)
+    if file is None and mapping.given():
+        raise click.UsageError("the options for tables need --csv FILE")
+    series = escape_path(series)
+    content = None if file is None else read_samples(file, mapping, path_name(series), as_text=text)
+    sending = _Sending(force, on_conflict, one_by_one, dry_run)
     typed = {"twin_id": twin_id, "name": series, "sample": value}
     warnings: list[str] = []
 
@@ -115,22 +153,14 @@ def record(
         if content is not None:
             fitted = content if force else await _fitted_file(ledger, typed, content)
             warnings[:] = await _digit_warnings(ledger, typed, fitted.texts, fitted.values)
-            return await _import(
-                ledger,
-                twin_id,
-                series,
-                fitted,
-                force=force,
-                one_by_one=one_by_one,
-                dry_run=dry_run,
-            )
+            return await _import(ledger, twin_id, series, fitted, sending)
         sample = sample_value(meant["sample"], as_text=text and meant == typed)
         warnings[:] = await _digit_warnings(ledger, typed, [meant["sample"]], [sample])
         samples = Samples([time.time_ns() // 1000], [sample])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
             return await ledger.simulate(operation)
-        return samples, [await ledger.submit(operation)]
+        return _Recorded(samples, [await ledger.submit(operation)])
 
     try:
         with spinner(f"Recording {content.name}") if content else nullcontext():
@@ -141,8 +171,12 @@ def record(
         raise
     if isinstance(result, Simulation):
         print_simulation(result, warnings)
+        if content and not wants_json():
+            _print_reading(content)
         return
-    _print_result(f"{twin_id}'s {series}", content, *result, warnings)
+    _print_result(
+        printable(f"{twin_name(twin_id)}'s {path_name(series)}"), content, result, warnings
+    )
 
 
 async def _digit_warnings(
@@ -169,15 +203,17 @@ async def _fitted_file(ledger: Ledger, typed: Mapping[str, Any], file: SampleFil
 def _print_result(
     subject: str,
     content: SampleFile | None,
-    samples: Samples,
-    receipts: Sequence[TransactionReceipt],
+    result: _Recorded,
     warnings: Sequence[str],
 ) -> None:
-    skipped = len(content.lines) - len(samples) if content else 0
+    samples, receipts = result.samples, result.receipts
+    skipped = len(content.lines) - len(samples) - result.conflicts if content else 0
     zoneless = content is not None and content.zoneless
     if wants_json():
         counts = {"recorded": len(samples), "skipped": skipped, "assumed_utc": zoneless}
-        print_json(counts | {"receipts": list(receipts)} | warnings_json(warnings))
+        left_out = {"gaps": content.gaps if content else 0, "conflicts": result.conflicts}
+        lists = {"notes": content.notes if content else [], "receipts": list(receipts)}
+        print_json({**counts, **left_out, **lists, **warnings_json(warnings)})
         return
     if samples:
         first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
@@ -187,10 +223,21 @@ def _print_result(
         click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
     if skipped:
         click.echo(f"Skipped {plural(skipped, 'sample')} that {subject} already has.")
-    if zoneless:
-        click.echo("Times without a zone were read as UTC.")
+    if result.conflicts:
+        click.echo(f"Left out {plural(result.conflicts, 'sample')} whose time has another value.")
+    if content:
+        _print_reading(content)
     _print_firings(receipts)
     print_warnings(warnings)
+
+
+def _print_reading(content: SampleFile) -> None:
+    if content.gaps:
+        click.echo(f"{plural(content.gaps, 'gap')} left out.")
+    if content.zoneless:
+        click.echo("Times without a zone were read as UTC.")
+    for note in content.notes:
+        click.echo(printable(note))
 
 
 def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
@@ -211,10 +258,7 @@ async def _import(
     twin_id: str,
     series: str,
     file: SampleFile,
-    *,
-    force: bool,
-    one_by_one: bool,
-    dry_run: bool,
+    sending: _Sending,
 ) -> _Recorded | Simulation:
     """Records the samples of a file that the series lacks, or simulates that."""
     latest_us = max(file.times_us)
@@ -223,14 +267,25 @@ async def _import(
     except LedgerError as error:
         line = file.lines[file.times_us.index(latest_us)]
         raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
-    known = Samples() if force else await _recorded_before(ledger, twin_id, series, file)
-    indexes = _missing(file, known)
+    known = Samples() if sending.force else await _recorded_before(ledger, twin_id, series, file)
+    indexes, others = _compared(file, known)
+    conflicts = [each for each in indexes if file.times_us[each] in others]
+    if conflicts and sending.on_conflict == "stop":
+        conflict = _conflict(file, conflicts, others)
+        if not sending.dry_run:
+            raise conflict
+        click.echo(f"Without --dry-run this would stop: {conflict.detail}.", err=True)
+    if sending.on_conflict == "skip":
+        indexes = [each for each in indexes if file.times_us[each] not in others]
+    left_out = len(conflicts) if sending.on_conflict == "skip" else 0
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
-    if dry_run and samples:
-        first = samples[:1] if one_by_one else samples
+    if sending.dry_run and samples:
+        first = samples[:1] if sending.one_by_one else samples
         return await ledger.simulate(operations.record(twin_id, {series: first}))
     try:
-        return samples, await ledger.twins.record(twin_id, {series: samples}, one_by_one=one_by_one)
+        receipts = await ledger.twins.record(
+            twin_id, {series: samples}, one_by_one=sending.one_by_one
+        )
     except RecordingError as error:
         left = sum(len(each.samples) for each in (*error.uncertain, *error.unrecorded))
         error.detail += f". It stopped at line {file.lines[indexes[-left]]} of {file.name}."
@@ -239,6 +294,21 @@ async def _import(
         elif left < len(file.lines):
             error.detail += f" The lines before it are recorded. {_RESUME}"
         raise
+    return _Recorded(samples, receipts, left_out)
+
+
+def _conflict(
+    file: SampleFile, conflicts: Sequence[int], others: Mapping[int, PropertyValue]
+) -> LedgerError:
+    count, first = len({file.times_us[each] for each in conflicts}), conflicts[0]
+    time_us = file.times_us[first]
+    new, old = (printable(cell_text(it, True), 60) for it in (file.values[first], others[time_us]))
+    detail = (
+        f"{plural(count, 'time already has', 'times already have')} another value. Line"
+        f" {file.lines[first]} of {file.name} has {new} for {Timestamp(time_us).isoformat()}, where"
+        f" {old} is recorded. A sample cannot be replaced, so both would count"
+    )
+    return LedgerError(Code.IMPORT_CONFLICT, detail)
 
 
 async def _recorded_before(ledger: Ledger, twin_id: str, series: str, file: SampleFile) -> Samples:
@@ -257,8 +327,12 @@ async def _recorded_before(ledger: Ledger, twin_id: str, series: str, file: Samp
         raise
 
 
-def _missing(file: SampleFile, known: Samples) -> list[int]:
-    """Returns the indexes of the samples to record. Each known sample stands for one line."""
+def _compared(file: SampleFile, known: Samples) -> tuple[list[int], dict[int, PropertyValue]]:
+    """Returns the indexes of the samples to record, and by time the known values that no line has.
+
+    Each known sample stands for one line. A file may have two values for one time, so a resumed
+    import meets times that are already recorded, without any conflict.
+    """
     counts = Counter(_identity(*sample) for sample in known)
     indexes = []
     for index, sample in enumerate(map(_identity, file.times_us, file.values)):
@@ -266,7 +340,9 @@ def _missing(file: SampleFile, known: Samples) -> list[int]:
             counts[sample] -= 1
         else:
             indexes.append(index)
-    return indexes
+    in_file = set(map(_identity, file.times_us, file.values)) if indexes and known else set()
+    others = {at: value for at, value in known if _identity(at, value) not in in_file}
+    return indexes, others
 
 
 def _identity(time_us: int, value: PropertyValue) -> Hashable:

@@ -29,7 +29,8 @@ _WITH_MARK: Final = {
     ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
 }
 _PLAIN: Final = str.maketrans(
-    "\u2212\u2019\u00a0\u202f\u2009" + "".join(map(chr, range(0xFF10, 0xFF1A))), "-'   0123456789"
+    "\u2212\u2019\u00a0\u202f\u2009" + "".join(map(chr, range(0xFF0D, 0xFF1A))),
+    "-'   -./0123456789",
 )
 _WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
 _NUMERAL_CHARACTERS_MAX: Final = 400

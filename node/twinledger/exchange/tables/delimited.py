@@ -25,6 +25,7 @@ from twinledger.exchange.tables.table import (
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 
+NO_LINE_END: Final = "its last line has no line end; check that the file is complete"
 _BLOCK_CHARACTERS: Final = 2**20
 _HEAD_CHARACTERS: Final = 2**18
 _SEPARATORS: Final = ("\t", ";", ",", "|")
@@ -55,7 +56,7 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     table.separator = separator
     table.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
     if not text.has_last_line_end():
-        table.notes.append("its last line has no line end; check that the file is complete")
+        table.notes.append(NO_LINE_END)
     return table
 
 
@@ -74,10 +75,12 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
         rows: list[list[str]] = []
         with suppress(csv.Error):  # it is reported when the file is read
             rows.extend(csv.reader(lines, delimiter=separator, skipinitialspace=True))
+        begins_with_time = bool(rows and rows[0][1:]) and looks_like_time(rows[0][0])
         rows = [each[:100] for each in rows if len(each) > 1]
         return (
             max(Counter(map(len, rows)).values(), default=0)
             + sum(any(map(looks_like_time, each)) for each in rows)
+            + begins_with_time
             + _WEIGHT_OF_HEADER * any(names_a_column(each, mapping) for each in rows)
         )
 

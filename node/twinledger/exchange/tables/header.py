@@ -14,6 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
 HEAD_ROWS: Final = 200
+EXPORTED_COLUMNS: Final = ("id", "model", "owner", "retired", "successor")
 TIME_HEADER: Final = re.compile(
     r"(local |utc )?(t|ts|time|date|date ?[/-]? ?time|time ?stamp|epoch|zeit|datum|uhrzeit"
     r"|zeitstempel|datum ?/? ?(uhr)?zeit)( ?[(\[].*| utc.*| gmt.*| [mun]?s| local)?"
@@ -74,6 +75,8 @@ def find_heading(name: str, head: Sequence[Row], mapping: TableMapping) -> Headi
     header: int | None
     if mapping.header_row == 0:
         header, first = None, 0
+    elif is_exported_register(rows[0]):
+        header, first = 0, 1
     elif mapping.id or mapping.source_column or any(map(names_relationships, rows)):
         header, first = _in_register(rows, mapping)
     else:
@@ -107,6 +110,11 @@ def names_a_column(cells: Sequence[str], mapping: TableMapping) -> bool:
     if wanted & names:
         return True
     return not (mapping.id or mapping.source_column) and any(map(TIME_HEADER.fullmatch, names))
+
+
+def is_exported_register(header: Sequence[str]) -> bool:
+    """Returns whether this is the header of the table of twins that an export writes."""
+    return tuple(header[: len(EXPORTED_COLUMNS)]) == EXPORTED_COLUMNS
 
 
 def names_relationships(cells: Sequence[str]) -> bool:
@@ -167,7 +175,7 @@ def _in_samples(
     if mapping.header_row or named:
         header = 0 if mapping.header_row else max(named, key=lambda i: (_filled(rows[i]), i))
     elif (unnamed := _unnamed_header(name, rows[:first], rows[first])) is None:
-        return None, first
+        return None, next((i for i in range(first) if rows[i][0][:1].isdigit()), first)
     else:
         header = unnamed
     # A row with a number is data whose time is broken, and must be refused, not skipped.

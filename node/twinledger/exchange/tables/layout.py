@@ -166,7 +166,7 @@ def find_layout(
     if layout.series is not None:
         _take_long_values(table, columns, layout, chosen, doubts)
     else:
-        _take_wide_values(table, columns, layout, chosen, one_series)
+        _take_wide_values(columns, layout, chosen, one_series)
         if not mapping.column and not mapping.value_column:
             _check_not_long(table, first, columns, layout, doubts)
         _name_series(table, columns, mapping, layout, doubts, one_series)
@@ -266,7 +266,7 @@ def _take_long_values(
 
 
 def _take_wide_values(
-    table: Table, columns: Columns, layout: Layout, chosen: dict[int, str], one_series: str | None
+    columns: Columns, layout: Layout, chosen: dict[int, str], one_series: str | None
 ) -> None:
     if one_series is not None and not chosen:
         index = columns.take_usual(folded(one_series), "value")
@@ -283,6 +283,7 @@ def _check_not_long(
 ) -> None:
     """Adds a doubt if a column may say what each row measures, so that the rows are no series."""
     others = set(range(len(table.header))) - {*layout.times, layout.twin, layout.quality}
+    others = set(filter(columns.cells, others))
     if len(others) < len(("name", "value")) or is_from_mirror(table):
         return
     identifying = [*layout.times, *([] if layout.twin is None else [layout.twin])]

@@ -6,9 +6,14 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.exchange.records import Record
 from twinledger.exchange.tables.delimited import open_delimited
-from twinledger.exchange.tables.header import names_relationships
+from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.registers import RegisterReader, read_tags, relationship_records
+from twinledger.exchange.tables.registers import (
+    RegisterReader,
+    exported_twins,
+    read_tags,
+    relationship_records,
+)
 from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.sheets import open_sheet
 from twinledger.exchange.tables.table import Table
@@ -76,6 +81,8 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     if len(kinds := [it[0] for it in (of_samples, of_registers, of_relationships) if it]) > 1:
         detail = f"{' and '.join(kinds)} are for different kinds of table; import each on its own"
         raise LedgerError(Code.BAD_REQUEST, detail)
+    if is_exported_register(table.header) and not given.keys() - {"id", "sheet"}:
+        return exported_twins(table)
     if of_registers and not mapping.id:
         detail = f"{table.name}: {of_registers[0]} is for a register of twins: add --id COL"
         raise LedgerError(Code.FILE_AMBIGUOUS, detail)

@@ -6,13 +6,17 @@ from typing import Any, Final
 
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.cells import (
+    BOOLEANS,
     GAPS,
     SHEET_ERROR,
     Kind,
     cell_text,
+    json_value,
+    kind_of,
     name_in,
     written,
 )
+from twinledger.exchange.tables.header import EXPORTED_COLUMNS
 from twinledger.exchange.tables.layout import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
@@ -25,12 +29,22 @@ from twinledger.exchange.tables.table import (
     quoted,
     unused_cells,
 )
-from twinledger.exchange.tables.values import ERROR_CELL, GAP, Fault, Style, Subject, ValueReader
+from twinledger.exchange.tables.values import (
+    BAD_JSON,
+    ERROR_CELL,
+    GAP,
+    Fault,
+    Style,
+    Subject,
+    ValueReader,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
 NO_ID: Final = "rows without the name of a twin"
-NO_DATA: Final = "rows that repeat the header or add up the others"
+NO_DATA: Final = (
+    "rows that repeat the header or add up the others; a twin of such a name needs JSON's quotes"
+)
 INCOMPLETE: Final = "relationships without a source, a name or a target"
 TAGS_MAX: Final = 1_000_000
 
@@ -177,6 +191,41 @@ def _relation(columns: Columns, text: str) -> tuple[str, int]:
         detail = f"--relate takes NAME=COL, such as locatedIn=Room, not {quoted(text)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return name, columns.take(column, "--relate")
+
+
+def exported_twins(table: Table) -> Iterator[Record]:
+    """Yields the twins of a table that an export wrote. Each of its cells has one meaning."""
+    paths = table.header[len(EXPORTED_COLUMNS) :]
+    for block in table.blocks():
+        yield from table.misfits(block)
+        yield from unused_cells(table, block, [EXPORTED_COLUMNS.index("owner")])
+        for row in map(block.row, range(len(block.lines))):
+            twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
+            sections: dict[str, dict[str, Any]] = {"reported": {}, "desired": {}}
+            try:
+                for path, cell in zip(paths, row[1][len(EXPORTED_COLUMNS) :], strict=True):
+                    section, _, rest = path.partition("/")
+                    key = (section, rest) if rest and section in sections else ("reported", path)
+                    if cell != "":
+                        sections[key[0]][key[1]] = _exported_value(cell, table)
+            except LedgerError as error:
+                yield table.refusal(row, BAD_JSON, error.detail)
+                continue
+            position, is_retired = (
+                Position(table.name, row[0]),
+                BOOLEANS.get(retired.lower(), False),
+            )
+            reported, desired = sections.values()
+            yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
+    yield Note(f"{table.name}: an export's table of twins")
+
+
+def _exported_value(cell: Any, table: Table) -> Any:
+    # In a spreadsheet, only lists and objects are JSON.
+    if not isinstance(cell, str) or not (table.separator or cell.startswith(("[", "{"))):
+        return cell
+    is_json = cell == "null" or kind_of(cell) is not Kind.WORD
+    return json_value(cell) if is_json else cell
 
 
 def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record]:

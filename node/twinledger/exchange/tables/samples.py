@@ -76,7 +76,7 @@ class SampleReader:
             table, layout.times, mapping, doubts, self._row_keys, is_one_series=self._is_one_series
         )
         is_own = list(table.header) in _OWN_HEADERS and table.separator == ","
-        is_own = is_own and all(map(_OWN_TIME.fullmatch, first.columns[0][:100]))
+        is_own = is_own and all(_OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
         style = Style.EXACT if is_own or self._is_one_series else Style.SAMPLES
         self._values = ValueReader(table, mapping, style, doubts, self._all_cells, self._subject)
         self._forced = self._forced_kinds()
@@ -208,11 +208,10 @@ class SampleReader:
     ) -> Iterator[Record]:
         cells = _picked(block.columns[key.column], rows)
         names = key[:2] if self._tags is None else self._tags.get(key.series)
-        if not self._is_one_series and (not key.series or (names and not names[0])):
-            if self.layout.twin is not None or self.layout.series is not None:
-                yield from (self._table.refusal(block.row(i), NO_NAME) for i in rows or ())
-                return
-        elif names is None:
+        if rows and not self._is_one_series and (not key.series or (names and not names[0])):
+            yield from (self._table.refusal(block.row(each), NO_NAME) for each in rows)
+            return
+        if names is None:
             yield self._unlisted_tag(key.series, len(cells))
             return
         self._check_unit(key, block, rows)
@@ -224,14 +223,14 @@ class SampleReader:
             for index, fault in faults:
                 if fault is not GAP:
                     row = block.row(index if rows is None else rows[index])
-                    detail = f"{quoted(cells[index])} in {printable(key.series, 100)}"
-                    yield self._table.refusal(row, fault.cause, detail)
+                    where = "" if self._is_one_series else f" in {printable(key.series, 100)}"
+                    yield self._table.refusal(row, fault.cause, quoted(cells[index]) + where)
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)
             times_us, values, lines = (list(compress(it, keep)) for it in (times_us, values, lines))
             if is_from_mirror(self._table) and self._table.separator:
                 values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]
-        if values and names:
+        if values:
             yield SampleRun(self._table.name, names[0], names[1], times_us, values, lines)
 
     def _unlisted_tag(self, tag: str, count: int) -> Loss:
@@ -247,8 +246,8 @@ class SampleReader:
         for unit in filter(None, map(written, dict.fromkeys(cells))):
             if (first := self._units.setdefault(key, unit)) != unit:
                 self._doubts.add(
-                    f"{quoted(key.series)} has the units {quoted(first)} and {quoted(unit)}: convert"
-                    f" its values, or add --ignore {self._table.label(self.layout.unit)}"
+                    f"{quoted(key.series)} has the units {quoted(first)} and {quoted(unit)}:"
+                    f" convert its values, or add --ignore {self._table.label(self.layout.unit)}"
                 )
 
     def _example(self, records: Sequence[Record]) -> str | None:

@@ -96,14 +96,12 @@ class _Scan:
                 self._column += 1
                 if reference := attributes.get("r"):
                     self._locate(reference)
-            case "v" | "is":
+            case "v" | "is" | "si":
                 self._text = ""
             case "f":
                 self._has_formula, self._text = True, ""
             case "row":
                 self._row, self._column = int(attributes.get("r", self._row + 1)), 0
-            case "si":
-                self._text = ""
             case "sst" if int(attributes.get("uniqueCount", 0)) > CELLS_MAX:
                 raise self._too_large(f"declares more than the limit of {CELLS_MAX:,} texts")
             case "mergeCell":

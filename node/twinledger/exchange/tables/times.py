@@ -286,7 +286,7 @@ class _BareNumberError(Exception):
 
 
 def _iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:
-    """Returns valid ISO times by text, and whether they have an offset; None unless all are alike."""
+    """Returns ISO times by text, and whether they have an offset; None unless all are alike."""
     # `fromisoformat` alone would take 20260301 and 2026-03-01;12 too.
     shapes = [
         _ISO_SHAPE.fullmatch(each) for each in set("\n".join(texts).translate(_SHAPE).split("\n"))

@@ -37,6 +37,7 @@ NOT_FINITE: Final = "numbers that are not finite; --gap TEXT leaves one out"
 TOO_LONG: Final = "whole numbers beyond 64 bits; --text reads them as texts"
 ERROR_CELL: Final = "errors of a spreadsheet's formulas; --gap TEXT leaves one out"
 BAD_JSON: Final = "JSON that the ledger cannot store; --text reads it as text"
+CAUSES: Final = (NO_NUMBER, NO_BOOLEAN, NOT_FINITE, TOO_LONG, ERROR_CELL, BAD_JSON)
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
@@ -46,7 +47,9 @@ _PROOF_OF_MARK: Final = {
 }
 """Finds a mark that cannot separate thousands."""
 _CODE: Final = re.compile(r"0\d+|\d+[eE]\d+|\d{16,}")
-_CODE_IN_REGISTER: Final = re.compile(r"0\d[\d.]*|\d+[eE]\d+|\d{12,}|\d+\.\d+0|\+[\d ]+")
+_CODE_IN_REGISTER: Final = re.compile(r"0\d[\d.]*|\d+[eE]\d+|\d{12,}|\+[\d ]+")
+_VERSION: Final = re.compile(r"\d+\.\d+0")
+_LIKELY_GAPS: Final = frozenset({-999, -9999, -99999, -999.9, -9999.9, -32768})
 _PLAIN_MAX: Final = 10**15
 _UNITS_KEPT: Final = 9
 
@@ -94,6 +97,12 @@ class _Survey:
     units: dict[str, tuple[int, str]] = field(default_factory=dict)
     with_unit: int = 0
     code: tuple[int, str] | None = None
+    version: tuple[int, str] | None = None
+
+    @property
+    def likely_code(self) -> tuple[int, str] | None:
+        """A cell that would lose something as a number. 2.200 beside 7,5 is no version."""
+        return self.code or (None if "," in self.proofs else self.version)
 
 
 class _Reading(NamedTuple):
@@ -171,8 +180,10 @@ class ValueReader:
             values = list(cells) if types <= {int, float} and not math.isnan(sum(cells)) else None
         if not values or len(values) != len(cells) or max(values) >= _PLAIN_MAX:
             return None
-        if min(values) <= -_PLAIN_MAX or (self._gap_numbers and self._gap_numbers & set(values)):
+        least = min(values)
+        if least <= -_PLAIN_MAX or (self._gap_numbers and self._gap_numbers & set(values)):
             return None
+        self._note_likely_gap(least)
         return values
 
     def _plain_texts(self, text: str, mark: str | None) -> list[Any] | None:
@@ -232,9 +243,17 @@ class ValueReader:
             cell = numeral.value(reading.mark)
         if cell in self._gap_numbers:
             return GAP
+        self._note_likely_gap(cell)
         if isinstance(cell, int):
             return cell if INT_MIN <= cell <= INT_MAX else Fault(TOO_LONG)
         return cell if math.isfinite(cell) else Fault(NOT_FINITE)
+
+    def _note_likely_gap(self, number: float) -> None:
+        if number in _LIKELY_GAPS:
+            text = written(number)
+            note = f"{text} is read as a number; if it marks a gap, add --gap {text}"
+            if note not in self.notes:
+                self.notes.append(note)
 
     def _survey(self) -> dict[Hashable, _Reading]:
         surveys: dict[Hashable, _Survey] = {}
@@ -310,6 +329,8 @@ class ValueReader:
         code = _CODE_IN_REGISTER if self._style is Style.REGISTER else _CODE
         if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
             survey.code = example()
+        if self._style is Style.REGISTER and not numeral.unit and _VERSION.fullmatch(digits):
+            survey.version = survey.version or example()
 
     def _kind(self, subject: Subject, survey: _Survey) -> Kind:
         numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
@@ -318,7 +339,7 @@ class ValueReader:
             return subject.forced
         if self._style is Style.REGISTER:
             # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
-            if words > numbers + booleans or (survey.code and not self._table.separator):
+            if words > numbers + booleans or (survey.likely_code and not self._table.separator):
                 return Kind.WORD
         elif words and survey.with_unit == numbers and not self._strips_units:
             # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
@@ -332,8 +353,9 @@ class ValueReader:
     def _check_numbers(self, subject: Subject, survey: _Survey) -> None:
         label = subject.label
         text = f"--text {label}".strip()
-        if survey.code and not subject.forced and self._style is not Style.EXACT:
-            line, cell = survey.code
+        code = survey.code if self._mark == "," else survey.likely_code
+        if code and not subject.forced and self._style is not Style.EXACT:
+            line, cell = code
             sentence = f"{quoted(cell)} may be a code or a number: add {text} or --number {label}"
             self._doubts.add(sentence, line=line)
         examples = list(survey.units.values())
@@ -359,7 +381,7 @@ class ValueReader:
         for each, (line, cell) in survey.doubtful.items():
             # Only a subject's own numbers show that a mark separates thousands.
             is_decimal = mark is None and marks == {each} and cell.count(each) == 1
-            is_clear = is_decimal or (mark and (mark == each or each == "," or "." not in marks))
+            is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
             if not is_clear or (mark is None and len(survey.doubtful) > 1):
                 sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
                 self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)

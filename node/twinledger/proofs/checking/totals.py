@@ -107,6 +107,42 @@ def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[Canoni
     return len(times_us) - sum(map(len, given.values()))
 
 
+def order_of_recording(
+    claim: Claim, times_us: Sequence[int], values: Sequence[CanonicalValue], *, drops_repeats: bool
+) -> tuple[list[int], int]:
+    """Puts each hour's samples in the order that fits its digest, if sorting them by time does.
+
+    An import sorts each hour and drops exact repeats, so its file need not be in that order.
+
+    Returns:
+        The indexes of the samples for `check_samples`, and the number of hours that were changed.
+    """
+    totals = totals_in(claim)
+    digests = {each.from_us: each.digest for each in totals.periods if each.count} if totals else {}
+    hours: dict[int, list[int]] = {}
+    for index, time_us in enumerate(times_us):
+        hours.setdefault(time_us - time_us % HOUR_US, []).append(index)
+
+    def digest_of(indexes: Sequence[int]) -> bytes:
+        return chain_samples(
+            ZERO_HASH, [times_us[i] for i in indexes], [values[i] for i in indexes]
+        )
+
+    changed = 0
+    for hour_us in hours.keys() & digests.keys():
+        if digest_of(hours[hour_us]) == digests[hour_us]:
+            continue
+        by_time = sorted(hours[hour_us], key=times_us.__getitem__)
+        candidates = [by_time]
+        if drops_repeats:
+            candidates.append(list({digest_of([each]): each for each in by_time}.values()))
+        for indexes in candidates:
+            if digest_of(indexes) == digests[hour_us]:
+                hours[hour_us], changed = indexes, changed + 1
+                break
+    return [index for indexes in hours.values() for index in indexes], changed
+
+
 def _difference(given: int, recorded: int) -> str:
     if given == recorded:
         return "a time, a value or the order was altered"

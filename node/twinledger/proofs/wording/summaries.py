@@ -313,6 +313,7 @@ def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
             f"For these dates the file {name(file['name'])} holds exactly the recorded samples."
             + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
         )
+        yield from file.get("remarks", ())
 
 
 def _figures(totals: Facts) -> str:

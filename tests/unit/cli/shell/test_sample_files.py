@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.cli.shell.sample_files import SampleFile, read_samples, sample_lines
+from twinledger.cli.shell.sample_files import SampleFile, parse_samples, read_samples, sample_lines
 from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
 
 EIGHT_US = 1_803_888_000_000_000
@@ -40,12 +40,11 @@ def test_times_may_have_a_zone_or_be_microseconds(tmp_path: Path) -> None:
         (b"2027-03-01;73.9", Code.BAD_REQUEST, "expected a time, a comma and a value"),
         (b'2027-03-01,"1"2', Code.BAD_REQUEST, "expected after"),
         (b"2027-03-01,\xff", Code.BAD_REQUEST, "not UTF-8"),
-        (b"2027-03-01,", Code.BAD_VALUE, "missing"),
         (b"2027-03-01,9223372036854775808", Code.BAD_VALUE, "64 bits"),
-        (b"2027-03-01,N/A", Code.BAD_VALUE, "'N/A' is not a number, but other values are"),
+        (b"2027-03-01,Bad", Code.BAD_VALUE, "'Bad' is not a number, but other values are"),
         (b"1969-12-31,1", Code.BAD_SAMPLE_TIME, "1970"),
         (b"2027-03-01,1e300", Code.SAMPLE_TOO_LARGE, "1e+300"),
-        (b"2027-03-01,nan", Code.NOT_FINITE, "nan"),
+        (b"2027-03-01,inf", Code.NOT_FINITE, "inf"),
         (b"2027-03-01,1e999", Code.NOT_FINITE, "1e999"),
     ],
 )
@@ -77,3 +76,44 @@ def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValu
     assert not any(cell.lstrip()[0] in "=+-@" for line in lines for cell in line.split(";"))
     samples = read(tmp_path, "\n".join(lines))
     assert (samples.times_us, repr(samples.values)) == (times, repr(values))
+
+
+@pytest.mark.parametrize(
+    ("content", "values"),
+    [
+        ("Datum;Wert\n2027-03-01;12,5\n2027-03-02;09,25\n", [12.5, 9.25]),
+        ('time,value\n2027-03-01,"73,9"\n', [73.9]),
+        ("time,value\n2027-03-01,True\n2027-03-02,False\n", [True, False]),
+        ("Zeit,°C\n2027-03-01,1\n".encode("cp1252"), [1]),
+        ("2027-03-01,0071\n2027-03-02,1.234\n", [71, 1.234]),
+    ],
+)
+def test_a_spreadsheets_values_keep_their_meaning(tmp_path, content, values) -> None:
+    assert repr(read(tmp_path, content).values) == repr(values)
+
+
+def test_gaps_are_counted_and_left_out(tmp_path: Path) -> None:
+    samples = read(tmp_path, "2027-03-01,NULL\n2027-03-02,1.10\n2027-03-03,\n2027-03-04,NaN\n")
+    assert (samples.texts, samples.lines, samples.gaps) == (["1.10"], [2], 3)
+
+
+def test_of_several_columns_the_one_named_like_the_series_is_taken() -> None:
+    raw = b"time,head,Flow\n2027-03-01,40,3.5\n"
+    assert parse_samples("a.csv", raw, series="flow").values == [3.5]
+    with refused(Code.BAD_REQUEST, "choose one with --column"):
+        parse_samples("a.csv", raw, series="level")
+
+
+@pytest.mark.parametrize(
+    ("content", "words"),
+    [
+        ("20270301,1\n", "--time-format %Y%m%d"),
+        ("20270301061500,1\n", "--time-format %Y%m%d%H%M%S"),
+        ("row,value\n1,73.9\n", "no time column"),
+        ("time,value\n2027-03-01,73,9\n", "expected a time, a comma and a value"),
+        ("time,tag,value\n2027-03-01,a,1\n2027-03-01,b,2\n", "has 2 series"),
+    ],
+)
+def test_a_file_that_would_be_misread_is_refused(tmp_path: Path, content: str, words: str) -> None:
+    with refused(Code.BAD_REQUEST, words):
+        read(tmp_path, content)
