@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Se
 from contextlib import aclosing
 from dataclasses import replace
 from graphlib import TopologicalSorter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.exporting.spool import Spool
@@ -22,9 +22,6 @@ from twinledger.ledger.escapes import twin_name
 from twinledger.twins.models import read_model
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest, ListRulesRequest
 from twinledger.v1.model_pb2 import Model
-
-_LOOK_BACK_MAX: Final = 8**5
-"""The most updates that are undone; a twin with more since the height is rebuilt instead."""
 
 
 class TwinAtHeight(NamedTuple):
@@ -120,11 +117,8 @@ class Snapshot:
                 if error.code not in (Code.PRUNED, Code.TWIN_NOT_FOUND):
                     raise
                 self._is_kept &= error.code is not Code.PRUNED
-        newest = await self._reads.complete_twin(twin_id)
-        if newest.version == version:
-            return newest
         with suppress_codes(Code.PRUNED):
-            if twin := await self._wound_back(newest):
+            if twin := await self._wound_back(await self._reads.complete_twin(twin_id), version):
                 return twin
         try:
             return await self._past.by_block_time(twin_id, self._height, None)
@@ -138,40 +132,41 @@ class Snapshot:
             )
             raise LedgerError(Code.EXPORT_FAILED, detail) from error
 
-    async def _wound_back(self, twin: Twin) -> Twin | None:
+    async def _wound_back(self, twin: Twin, version: int) -> Twin | None:
         """Returns a twin of today as it was at the height; None unless it only gained samples.
 
-        That is true of most that change, and a rebuild would read every sample that they ever had.
+        That is true of most twins, and a rebuild would read every sample that they ever had.
         """
-        if (later := await self._later_updates(twin)) is None:
+        if (later := await self._later_updates(twin, version)) is None:
             return None
         updates, added = later
         series = [replace(each, count=each.count - added[each.name]) for each in twin.series]
         kept = tuple(each for each in series if each.count)
         return replace(twin, version=twin.version - updates, height=self._height, series=kept)
 
-    async def _later_updates(self, twin: Twin) -> tuple[int, Counter[str]] | None:
-        """Returns the number of updates after the height, and the samples that they added."""
+    async def _later_updates(self, twin: Twin, version: int) -> tuple[int, Counter[str]] | None:
+        """Returns the number of updates after the height, and the samples that they added.
+
+        It goes back in growing steps, since the `version` at the height may be unknown.
+        """
         updates, added = 0, Counter[str]()
         last, step = twin.version, 1
-        while last and step <= _LOOK_BACK_MAX:
-            first, is_reached = max(last - step, 0) + 1, False
+        while last > version:
+            first = max(last - step, version) + 1
             async with aclosing(updates_between(self._reads, twin.id, first, last)) as page:
                 async for update in page:
                     if update.withheld:  # not even its height is proven
                         return None
                     if update.origin.height <= self._height:
-                        is_reached = True
+                        version = update.version
                         continue
                     if update.kind != "record":
                         return None
                     updates += 1
                     for batch in update.operation.record.batches:
                         added[batch.series] += len(batch.times_us)
-            if is_reached:
-                return updates, added
-            last, step = first - 1, step * 8
-        return None
+            last, step = first - 1, step * 4
+        return (updates, added) if version else None
 
 
 async def updates_between(
