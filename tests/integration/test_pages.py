@@ -36,6 +36,7 @@ GUIDES = [
         "cli.md",
         "commands.md",
         "connectors/mqtt.md",
+        "export.md",
         "graphs.md",
         "import.md",
         "models.md",

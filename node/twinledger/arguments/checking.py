@@ -67,7 +67,9 @@ class _Signature:
         self._variadic: tuple[str, Check] | None = None
         self._by_name: dict[str, Check] = {}
         for name, parameter in inspect.signature(function).parameters.items():
-            invariant(parameter.kind is not parameter.VAR_KEYWORD, f"**{name} cannot be checked")
+            if parameter.kind is parameter.VAR_KEYWORD:
+                invariant(parameter.annotation is Any, f"**{name} cannot be checked")
+                continue  # the function checks these itself
             check = check_of(Any if name in ("self", "cls") else parameter.annotation)
             if parameter.kind is parameter.VAR_POSITIONAL:
                 self._variadic = (name, check)

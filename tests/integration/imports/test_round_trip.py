@@ -39,7 +39,7 @@ def filled(ledger):
     twins.relate("=A1+B2-M1", "located in", "pump-7")
     with warnings.catch_warnings(action="ignore", category=LedgerWarning):
         twins.record("pump-7", {"flow": [(START_US + n * HOUR_US // 3, n / 4) for n in range(50)]})
-        twins.record("pump-7", {"flow": [(START_US, 9.5), (START_US, 0.0), (Timestamp(20), 1.0)]})
+        twins.record("pump-7", {"flow": [(START_US, 9.5), (START_US, 0.0), (Timestamp(20), 1)]})
         twins.record("=A1+B2-M1", {"Motor current": [*enumerate(VALUES, START_US)]})
     twins.retire("=A1+B2-M1", successor="AHU 1/2")
     return ledger
@@ -51,6 +51,7 @@ def members(path):
 
 
 def test_an_archive_makes_an_equal_ledger_and_loads_only_once(filled, tmp_path):
+    assert type(filled.twins.get("pump-7").reported) is dict  # as in 1.0.0, without own names
     filled.export(tmp_path / "first.zip", samples=True)
     assert not filled.imports.plan(tmp_path / "first.zip").new.total
     with (

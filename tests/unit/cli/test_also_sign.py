@@ -7,8 +7,9 @@ from tests.unit.cli.written_commands import LEAVES
 WITHOUT_TRANSACTIONS = """
     access explain, access list, block get, consortium evidence list, consortium evidence show,
     consortium join, consortium plan, consortium profile, consortium proposals,
-    consortium recover, consortium show, content status, genesis, identity list, keygen, mirror,
-    model check, model list, model prove, model show, model tree, node audit, node backup,
+    consortium recover, consortium show, content status, export, genesis, identity list, keygen,
+    mirror, model check, model export,
+    model list, model prove, model show, model tree, node audit, node backup,
     node drain, node drill, node init, node restore, node run, node shut-out, node status,
     node token, node transfer-leadership, prediction list, prediction score, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,

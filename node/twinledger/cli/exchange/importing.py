@@ -6,11 +6,11 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.exchange.progress import progress_bar
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json, warnings_json
-from twinledger.cli.shell.progress import progress_bar
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import ImportPlan, ImportResult, LedgerError
 from twinledger.client.importing.plan import OnConflict

@@ -25,7 +25,9 @@ _OUTPUT_ERRORS: Final = {
 }
 """The codes for errors in writing the output, which may be redirected to a file."""
 
-_EXCHANGE_LIBRARIES = ("basyx", "charset_normalizer", "pyarrow", "python_calamine", "xlsxwriter")
+_EXCHANGE_LIBRARIES: Final = frozenset(
+    {"basyx", "charset_normalizer", "lxml", "pyarrow", "python_calamine", "xlsxwriter"}
+)
 _NODE_LIBRARIES: Final = frozenset(
     {"grpc_health", "grpc_reflection", "plyvel", "psutil", "pydantic"}
 )

@@ -115,7 +115,9 @@ class SampleComparison:
     def _fitted(self, series: StagedSeries, hour: Hour, model: KnownModel) -> Hour:
         value_type = model.compiled.series_type(series.path)
         with suppress(LedgerError):  # the loop below finds the samples
-            return hour._replace(values=list(map(value_type.conform, hour.values)))
+            for value in hour.values:
+                value_type.conform(value)
+            return hour
         fitting = []
         for index, value in enumerate(hour.values):
             try:

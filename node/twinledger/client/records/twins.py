@@ -10,7 +10,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PropertyValue, batch_values, from_message
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, name_entry, names_entry, twin_name
+from twinledger.ledger.escapes import MARKER, escape_path, name_entry, names_entry, twin_name
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import (
     IdentityName,
@@ -46,6 +46,11 @@ class ByPath(dict[str, Item]):
     def get(self, name: str, default: Any = None) -> Any:
         """Returns the item at a path or name, or else the default."""
         return self[name] if name in self else default  # noqa: SIM401 - this is `get`
+
+
+def _by_path(items: dict[str, Item]) -> dict[str, Item]:
+    """Returns a plain dict unless a path has an escape, since some libraries take no subclass."""
+    return ByPath(items) if any(MARKER in path for path in items) else items
 
 
 def origin_from_message(message: twin_service_pb2.Origin) -> Origin:
@@ -251,14 +256,14 @@ class Twin(TwinSummary):
         return record_to_json(self, reported=reported, desired=desired, **own, **names)
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
-        values = ByPath[PropertyValue](
-            (each.path, each.value) for each in self.properties if each.section is section
-        )
+        values: dict[str, PropertyValue] = {
+            each.path: each.value for each in self.properties if each.section is section
+        }
         for each in self.opened:
             top, _, path = each.path.partition("/")
             if each.has_value and top == section:
                 values[path] = each.value
-        return values
+        return _by_path(values)
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "Twin":
@@ -368,12 +373,12 @@ class TwinUpdate:
     def samples(self) -> dict[str, Samples]:
         """The samples that a `record` added, by series; else empty. Raises as `changes` does."""
         self._readable_kind()
-        recorded = ByPath[Samples]()
+        recorded: dict[str, Samples] = {}
         for batch in self.operation.record.batches:
             samples = recorded.setdefault(batch.series, Samples())
             samples.times_us += batch.times_us
             samples.values += batch_values(batch)
-        return recorded
+        return _by_path(recorded)
 
     def _readable_kind(self) -> str:
         if self.kind is None:

@@ -10,12 +10,11 @@ codes in `REJECTIONS`; any other becomes EXECUTION_FAULT.
 
 from twinledger.ledger.catalogue.admission import ADMISSION
 from twinledger.ledger.catalogue.callers import CALLERS
-from twinledger.ledger.catalogue.client import CLIENT
+from twinledger.ledger.catalogue.client import CLIENT, EXCHANGE
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.connectors import CONNECTORS
 from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
 from twinledger.ledger.catalogue.entry import Entry
-from twinledger.ledger.catalogue.exchange import EXCHANGE
 from twinledger.ledger.catalogue.governance import GOVERNANCE, RECOVERY
 from twinledger.ledger.catalogue.identities import IDENTITIES
 from twinledger.ledger.catalogue.mirror import MIRROR

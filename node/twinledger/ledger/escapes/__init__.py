@@ -4,124 +4,27 @@ Only clients do this; a node sees ordinary ids. A name that the grammar allows i
 escaping twice does no harm. In any other name, what the grammar forbids is replaced where it
 stands, which keeps prefixes: ``AHU 1/2`` is ``AHU_.201_.2F2``. ``docs/formats`` has the rules.
 
-Unicode's tables decide only what is refused. Composition (NFC) never changes for an assigned
-character, and unassigned ones are refused, so every version gives the same result or none.
+This module applies the escape to ids, paths and relationships, and ``grammar`` implements it.
 """
 
 import re
-import unicodedata
 from collections.abc import Callable, Iterable
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes.grammar import Grammar, flaw_of, gives
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt, printable
 
 MARKER: Final = "_."
 """Begins each escape in an id or a path. Real names hardly ever have it."""
-_LEAD: Final = "x"
-"""Stands before an escape at the beginning, where a grammar wants a letter."""
-_SHORT: Final = str.maketrans("0123456789ABCDEF", "ghijklmnopqrstuv")
-_LONG: Final = {letter: digit for digit, letter in _SHORT.items()}
-_JOINERS: Final = "\u200c\u200d"
-"""Invisible, but part of the spelling in Persian and in Indian scripts."""
-_TYPED_LENGTH_MAX: Final = 4096
-"""More than the longest path has. It bounds the work on a text that cannot be a name."""
-
 _PATH: Final = re.compile(r"[A-Za-z0-9_.-]{1,64}(?:/[A-Za-z0-9_.-]{1,64})*")
 _TYPED_SEGMENT: Final = re.compile(r"(?:^|/)((?:\([^()]*\)|\[[^\[\]]*\]| / |\\/|[^/])*)")
 _REQUEST_NUMBER: Final = re.compile(r"(?=/#[0-9]+$)")
 _PATH_TOPS: Final = ("reported", "desired", "telemetry", "event", "file")
 _WORD: Final = re.compile(r"`[^`]*`|twinledger .*|([A-Za-z0-9_.:-]+)")
 
-
-class _Grammar:
-    """The escape into one grammar."""
-
-    def __init__(
-        self, code: Code, legal: str, first: str, others: str, marker: str, length_max: int
-    ) -> None:
-        self.is_legal = re.compile(legal).fullmatch
-        self._code, self._marker, self._length_max = code, marker, length_max
-        mark = re.escape(marker)
-        forbidden = rf"[^{others}]|(?<=_){re.escape(marker[1])}"
-        # Also in a segment, which needs no lead: a text then has one reading, whatever it names.
-        at_start = rf"^[^{first or others}]|^{_LEAD}(?=[^{others}])"
-        self._forbidden = re.compile(rf"([^\x00-\xff]+)|{at_start}|{forbidden}")
-        self._escape = re.compile(
-            rf"{mark}(?:([0-9A-F]{{2}})|u([0-9A-F]{{4}}(?:[0-9A-F]{{4}}|[g-v]{{2}})*)_)"
-        )
-        self._has_lead = bool(first)
-
-    def escape(self, name: str, *, is_prefix: bool = False) -> str:
-        """Returns the legal form of a name, or the beginning of those that begin with it."""
-        if self.is_legal(name):
-            return name
-        if flaw := _flaw(name, is_prefix=is_prefix):
-            raise LedgerError(self._code, f"{excerpt(name)} {flaw}")
-        composed = unicodedata.normalize("NFC", name)
-        if self.is_legal(composed):
-            return composed
-        text = self._forbidden.sub(self._encode, composed)
-        if self._has_lead and text.startswith(self._marker):
-            text = _LEAD + text
-        if is_prefix and composed[-1] > "\xff":
-            text = text[:-1]  # the run may go on
-        if len(text) > self._length_max:
-            size = f"{len(text)} characters{'' if text == name else ' once it is escaped'}"
-            raise LedgerError(self._code, f"{excerpt(name)} has {size}, at most {self._length_max}")
-        return text
-
-    def name(self, text: str) -> str:
-        """Returns the name whose escape is exactly this text, or else the text."""
-        if self._marker not in text or not self.is_legal(text):
-            return text
-        is_led = self._has_lead and text[0] == _LEAD and self._escape.match(text, 1)
-        name = self._escape.sub(_decode, text[1:] if is_led else text)
-        return name if _gives(self.escape, name, text) else text
-
-    def _encode(self, match: re.Match[str]) -> str:
-        if not match[1]:
-            return f"{self._marker}{ord(match[0]):02X}"
-        units = match[1].encode("utf-16-be").hex(" ", 2).upper().split()
-        written = (
-            unit[2:].translate(_SHORT) if unit[:2] == previous[:2] else unit
-            for previous, unit in zip(["", *units], units, strict=False)
-        )
-        return f"{self._marker}u{''.join(written)}_"
-
-
-def _decode(match: re.Match[str]) -> str:
-    if match[1]:
-        return chr(int(match[1], 16))
-    units: list[str] = []
-    for unit in re.findall(r"[g-v]{2}|.{4}", match[2]):
-        units.append(units[-1][:2] + unit.translate(_LONG) if unit.islower() else unit)
-    return bytes.fromhex("".join(units)).decode("utf-16-be", "surrogatepass")
-
-
-def _flaw(name: str, *, is_prefix: bool) -> str:
-    """Returns why a text cannot be a name, or nothing."""
-    if not name:
-        return "is empty"
-    if len(name) > _TYPED_LENGTH_MAX:
-        return f"is too long, with {len(name)} characters"
-    if name[0].isspace() or (name[-1].isspace() and not is_prefix):
-        return "begins or ends with white space"
-    for each in "" if name.isprintable() else name:
-        if not (each.isprintable() or each in _JOINERS or unicodedata.category(each) == "Zs"):
-            return f"has the unprintable character U+{ord(each):04X}"
-    return ""
-
-
-def _gives(escape: Callable[[str], str], name: str, text: str) -> bool:
-    try:
-        return escape(name) == text
-    except LedgerError:
-        return False
-
-
-_TWIN: Final = _Grammar(
+_TWIN: Final = Grammar(
     Code.BAD_TWIN_ID,
     r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}",
     "A-Za-z0-9",
@@ -129,8 +32,8 @@ _TWIN: Final = _Grammar(
     MARKER,
     128,
 )
-_SEGMENT: Final = _Grammar(Code.BAD_PATH, r"[A-Za-z0-9_.-]{1,64}", "", "A-Za-z0-9_.-", MARKER, 64)
-_RELATIONSHIP: Final = _Grammar(
+_SEGMENT: Final = Grammar(Code.BAD_PATH, r"[A-Za-z0-9_.-]{1,64}", "", "A-Za-z0-9_.-", MARKER, 64)
+_RELATIONSHIP: Final = Grammar(
     Code.BAD_RELATIONSHIP,
     r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?",
     "A-Za-z",
@@ -172,7 +75,7 @@ def escape_path(name: str) -> str:
     """
     if _PATH.fullmatch(name):
         return name
-    if flaw := _flaw(name, is_prefix=False):
+    if flaw := flaw_of(name, is_prefix=False):
         raise LedgerError(Code.BAD_PATH, f"{excerpt(name)} {flaw}")
     segments = _TYPED_SEGMENT.findall(name)
     if name[0] == "/" or "" in segments:
@@ -226,9 +129,9 @@ def path_name(path: str) -> str:
     for segment in path.split("/"):
         name = _SEGMENT.name(segment)
         forms = (name, name.replace("/", "\\/"))
-        segments.append(next((x for x in forms if _gives(escape_path, x, segment)), segment))
+        segments.append(next((x for x in forms if gives(escape_path, x, segment)), segment))
     name = "/".join(segments)
-    return name if _gives(escape_path, name, path) else path
+    return name if gives(escape_path, name, path) else path
 
 
 def relationship_name(name: str) -> str:
