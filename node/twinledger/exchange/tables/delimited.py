@@ -26,7 +26,7 @@ from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 
 NO_LINE_END: Final = "its last line has no line end; check that the file is complete"
-_BLOCK_CHARACTERS: Final = 2**20
+_BLOCK_CHARACTERS: Final = 2**19
 _HEAD_CHARACTERS: Final = 2**18
 _SEPARATORS: Final = ("\t", ";", ",", "|")
 """The first wins a tie: a comma between semicolons is a decimal mark more often than not."""

@@ -13,6 +13,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
+_OR_REGISTER: Final = "; a register of twins needs --id COL"
 _MIRROR_HEADER: Final = ["time", "time_us", "value"]
 
 
@@ -157,10 +158,14 @@ def find_layout(
     )
     value = columns.take_optional(mapping.value_column, "--value-column")
     chosen = columns.take_chosen() | ({} if value is None else {value: table.header[value]})
-    layout.times = layout.times or _take_times(table, columns, mapping, doubts)
+    is_pair = one_series is not None and len(table.header) == len(("time", "value"))
+    if is_pair and not layout.times and columns.mostly(looks_like_time, [0]):
+        layout.times = [columns.take("1", "--time")]  # its values may look like times too
+    advice = _OR_REGISTER if one_series is None else ""
+    layout.times = layout.times or _take_times(table, columns, mapping, doubts, advice)
     if not layout.times:
         return layout
-    if one_series is None or len(table.header) > len(("time", "value")):
+    if not is_pair:
         _take_usual(table, columns, mapping, layout, chosen)
         _check_quality(table, columns, mapping, layout, doubts)
     if layout.series is not None:
@@ -176,7 +181,9 @@ def find_layout(
     return layout
 
 
-def _take_times(table: Table, columns: Columns, mapping: TableMapping, doubts: Doubts) -> list[int]:
+def _take_times(
+    table: Table, columns: Columns, mapping: TableMapping, doubts: Doubts, advice: str
+) -> list[int]:
     named = [each for each in columns.free if TIME_HEADER.fullmatch(folded(table.header[each]))]
     dates = columns.mostly(looks_like_time, columns.free)
     clocks = columns.mostly(CLOCK.fullmatch, columns.free)
@@ -199,12 +206,12 @@ def _take_times(table: Table, columns: Columns, mapping: TableMapping, doubts: D
     if not times:
         doubts.add(
             f"there is no time column among {table.labels(columns.free)}: add --time COL with"
-            " --time-format; a register of twins needs --id COL"
+            f" --time-format{advice}"
         )
     elif not is_clear:
         doubts.add(
             f"the time may be in the columns {table.labels(times)}: add --time COL, or twice for a"
-            " date and a time of day; a register of twins needs --id COL"
+            f" date and a time of day{advice}"
         )
         return []
     for each in times:
@@ -329,7 +336,7 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
     if layout.twin is None and not mapping.twin and not mapping.tags:
         doubts.add(
             "nothing says whose samples these are: add --twin NAME, --twin-column COL or --tags"
-            " FILE; a register of twins needs --id COL"
+            f" FILE{_OR_REGISTER}"
         )
     for option, is_given, column in (
         ("--twin", mapping.twin, layout.twin),

@@ -58,11 +58,8 @@ def open_arrow(content: Any, name: str) -> Table:
 def _check_size(name: str, metadata: Any, file_bytes: int) -> None:
     groups = [metadata.row_group(each) for each in range(metadata.num_row_groups)]
     cells = max(metadata.num_rows, sum(each.num_rows for each in groups)) * metadata.num_columns
-    unpacked_bytes = sum(
-        group.column(each).total_uncompressed_size
-        for group in groups
-        for each in range(group.num_columns)
-    )
+    # Not by column: pyarrow aborts the process when it describes a damaged one.
+    unpacked_bytes = sum(each.total_byte_size for each in groups)
     for size, allowed, unit in (
         (cells, CELLS_ALLOWED, "cells"),
         (unpacked_bytes, UNPACKED_BYTES_ALLOWED, "bytes"),

@@ -5,6 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain, compress
+from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
@@ -135,8 +136,13 @@ class SampleReader:
             keep[index] = False
         if keep is not None:
             block, times_us = block.only(keep), list(compress(times_us, keep))
+        plain: dict[int, list[Any] | None] = {}
         for key, rows in self._series_in(block):
-            yield from self._run(key, block, rows, times_us)
+            if key.column not in plain:
+                is_free = rows is not None and Kind.WORD not in self._forced.values()
+                cells = block.columns[key.column]
+                plain[key.column] = self._values.read_plain(cells) if is_free else None
+            yield from self._run(key, block, rows, times_us, plain[key.column])
 
     def _good_rows(self, block: Block) -> list[bool] | None:
         if self.layout.quality is None:
@@ -145,11 +151,11 @@ class SampleReader:
         is_good = {each: written(each).casefold() in self._good for each in set(cells)}
         return list(map(is_good.__getitem__, cells))
 
-    def _row_keys(self, block: Block) -> Sequence[Hashable]:
+    def _row_keys(self, block: Block) -> Iterator[Hashable]:
         """Returns the cells that name each row's twin and series."""
         empty = [""] * len(block.lines)
         indexes = (self.layout.twin, self.layout.series)
-        return list(zip(*(empty if i is None else block.columns[i] for i in indexes), strict=True))
+        return zip(*(empty if i is None else block.columns[i] for i in indexes), strict=True)
 
     def _series_in(self, block: Block) -> Iterator[tuple[_Key, list[int] | None]]:
         """Yields each series of a block with the indexes of its rows; None stands for all."""
@@ -204,9 +210,15 @@ class SampleReader:
         return Subject(argument(key.series) if is_long else self._table.label(key.column), forced)
 
     def _run(
-        self, key: _Key, block: Block, rows: list[int] | None, times_us: list[int]
+        self,
+        key: _Key,
+        block: Block,
+        rows: list[int] | None,
+        times_us: list[int],
+        numbers: list[Any] | None,
     ) -> Iterator[Record]:
-        cells = _picked(block.columns[key.column], rows)
+        """Yields one series of a block. `numbers` are the values of all rows, if they are known."""
+        cells = _picked(numbers or block.columns[key.column], rows)
         names = key[:2] if self._tags is None else self._tags.get(key.series)
         if rows and not self._is_one_series and (not key.series or (names and not names[0])):
             yield from (self._table.refusal(block.row(each), NO_NAME) for each in rows)
@@ -215,7 +227,7 @@ class SampleReader:
             yield self._unlisted_tag(key.series, len(cells))
             return
         self._check_unit(key, block, rows)
-        values, has_faults = self._values.read(key, cells)
+        values, has_faults = (cells, False) if numbers else self._values.read(key, cells)
         times_us, lines = _picked(times_us, rows), _picked(block.lines, rows)
         if has_faults:
             keep = [type(each) is not Fault for each in values]
@@ -275,4 +287,8 @@ class SampleReader:
 
 
 def _picked(cells: Sequence[Any], rows: list[int] | None) -> list[Any]:
-    return list(cells) if rows is None else [cells[each] for each in rows]
+    if rows is None:
+        return list(cells)
+    if rows[-1] - rows[0] == len(rows) - 1:
+        return list(cells[rows[0] : rows[-1] + 1])
+    return list(itemgetter(*rows)(cells))

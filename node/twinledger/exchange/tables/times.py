@@ -1,7 +1,7 @@
 """Reads the columns of times of a table of samples."""
 
 import re
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -74,7 +74,7 @@ class TimeReader:
         columns: Sequence[int],
         mapping: TableMapping,
         doubts: Doubts,
-        keys_of: Callable[[Block], Sequence[Hashable]],
+        keys_of: Callable[[Block], Iterable[Hashable]],
         *,
         is_one_series: bool = False,
     ) -> None:

@@ -160,6 +160,10 @@ class ValueReader:
         texts = {cell: self._value(cell, reading) for cell in set(cells) if type(cell) is str}
         return [texts[it] if type(it) is str else self._value(it, reading) for it in cells], True
 
+    def read_plain(self, cells: Sequence[Any]) -> list[Any] | None:
+        """Returns the numbers of several subjects at once, as long as all cells have been plain."""
+        return self._plain(cells, self._mark) if self._readings is None else None
+
     def _numbers(self, cells: Sequence[Any], mark: str | None) -> tuple[list[Any], bool] | None:
         """Returns what `read` does, if all cells are plain numbers or the commonest gaps."""
         if (values := self._plain(cells, mark)) is not None:
@@ -273,8 +277,11 @@ class ValueReader:
         if not self._mark and any(each.mark == "," for each in readings.values()):
             self.remarks.append("decimal comma")
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
-        if texts and self._style is Style.SAMPLES:
-            self.notes.append(f"read as texts, which have no totals: {listed(texts)}")
+        has_units = any(each.units for key, each in surveys.items() if kinds[key] is Kind.WORD)
+        if texts and (self._style is Style.SAMPLES or has_units):
+            self.notes.append(
+                f"read as texts, which have no totals: {listed(texts) or 'all values'}"
+            )
         units = dict.fromkeys(unit for each in numeric.values() for unit in each.units)
         if units and self._strips_units:
             self.notes.append(f"units are removed, and not stored: {listed(map(printable, units))}")
@@ -341,9 +348,10 @@ class ValueReader:
             # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
             if words > numbers + booleans or (survey.likely_code and not self._table.separator):
                 return Kind.WORD
-        elif words and survey.with_unit == numbers and not self._strips_units:
+        elif survey.with_unit == numbers and not self._strips_units:
             # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
-            numbers = 0 if words >= numbers or len(survey.units) > 1 else numbers
+            are_codes = len(survey.units) > 1 and (words or self._style is Style.EXACT)
+            numbers = 0 if words >= numbers or are_codes else numbers
         if numbers:
             return Kind.NUMBER
         if booleans and booleans >= words and not (words and self._style is Style.EXACT):

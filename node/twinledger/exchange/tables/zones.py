@@ -94,7 +94,7 @@ class RepeatedHours:
 
     def add(
         self,
-        keys: Sequence[Hashable],
+        keys: Iterable[Hashable],
         lines: Sequence[int],
         clocks_us: Sequence[int],
         repeated: set[int],

@@ -86,6 +86,9 @@ def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValu
         ("time,value\n2027-03-01,True\n2027-03-02,False\n", [True, False]),
         ("Zeit,°C\n2027-03-01,1\n".encode("cp1252"), [1]),
         ("2027-03-01,0071\n2027-03-02,1.234\n", [71, 1.234]),
+        ("2027-03-01,4A\n2027-03-02,5B\n", ["4A", "5B"]),
+        ("2027-03-01,2028-01-01\n", ["2028-01-01"]),
+        ("2027-03-01,08:00\n", ["08:00"]),
     ],
 )
 def test_a_spreadsheets_values_keep_their_meaning(tmp_path, content, values) -> None:
