@@ -35,7 +35,7 @@ _HELP: Final = {
     "quality": ("COL", "The column with each reading's quality."),
     "good": ("VALUE", "A quality to import; others are left out. Repeatable."),
     "id": ("COL", "Read a register of twins, whose names are in this column."),
-    "model": ("MODEL", "The model of all twins in a register."),
+    "model": ("MODEL", "The model of a register's twins, or of new twins for samples."),
     "model_column": ("COL", "The column with each twin's model."),
     "relate": ("NAME=COL", "Relate each twin to the one in this column. Repeatable."),
     "split": ("CHAR", "What separates several targets in a cell, or none."),
