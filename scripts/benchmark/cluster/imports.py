@@ -124,9 +124,12 @@ async def _rate_of_transactions(count: int) -> float:
         operations.relate(name, "partOf", parent) for name, *_, parent in _assets(count) if parent
     )
     async with _new_ledger() as (nodes, _):
+        # The own member's node is the faster way, since no private paths need to be looked up.
+        own = nodes.devnet.layout.nodes[0]
+        client = nodes.followers.get(own, nodes.client)
         started, sent = time.perf_counter(), 0
         for phase in (creations, relationships):
-            async for result in nodes.client.submit_many(_in_groups(phase), window=64):
+            async for result in client.submit_many(_in_groups(phase), window=32):
                 sent += len(result.receipt.events)
         return sent / (time.perf_counter() - started)
 

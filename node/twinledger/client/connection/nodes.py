@@ -1,7 +1,7 @@
 """The nodes that a client knows and trusts, in the order in which it tries them."""
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
@@ -148,6 +148,7 @@ class Nodes:
         self._members: dict[str, str] = {}
         self._closed = False
         self._original = ""
+        self._is_chosen = False
         self._return_checks = 0
         self._checks_per_return = 1
 
@@ -199,7 +200,7 @@ class Nodes:
                 otherwise the nearest wins.
         """
         tries: dict[asyncio.Task[bool], Endpoint] = {}
-        connected = None
+        connected, self._is_chosen = None, chosen
         try:
             async with asyncio.timeout(seconds):
                 connected = await self._first_up(tries, chosen)
@@ -213,6 +214,18 @@ class Nodes:
             for late in tries.values():
                 if late in self._open:
                     await self._open.pop(late).channel.close(None)
+
+    async def prefer(self, is_better: Callable[[Endpoint], bool]) -> None:
+        """Moves to a better node for good, if one connects soon and the user has chosen none."""
+        if self._is_chosen or is_better(self.current.endpoint):
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PATIENCE_SECONDS):
+                for endpoint in [*filter(is_better, self._endpoints)]:
+                    if await self._connects(endpoint):
+                        self._original = endpoint.name
+                        self._put_first(endpoint)
+                        return
 
     async def return_to_original(self) -> None:
         """Moves the client's original node to the front again, once it accepts a connection.

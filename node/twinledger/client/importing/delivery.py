@@ -6,11 +6,13 @@ depends on the order.
 """
 
 import asyncio
+import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from twinledger.client.connection.attempts import LATE_SECONDS
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Write
@@ -22,15 +24,18 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import checked_samples, cut_into_batches
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import ABOUT_SAMPLES, PER_BLOCK, fitting_batches
+from twinledger.client.sending.recording import ABOUT_SAMPLES, fitting_batches
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.exchange.records import Position
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.v1 import telemetry_pb2
 
-_IN_FLIGHT_MAX: Final = 6
-"""Enough to fill a block while the previous one is executed."""
+_PER_BLOCK: Final = 10
+"""A transaction takes about a tenth of a block's work, so that others' writes are not held up."""
+_IN_FLIGHT: Final = range(2, 17)
+"""The number grows while answers are quick. A late answer makes the client ask a second node, and
+that would slow a busy ledger down further."""
 _LIFETIMES_SECONDS: Final = (20, 60, 240)
 """A run after a crash may have to wait for an expiry, so the first attempt lives briefly."""
 _REJECTIONS_MAX: Final = 500
@@ -84,7 +89,7 @@ def transactions_of(
     writes: Iterable[Write | SampleWrite], limits: Limits
 ) -> Iterator[_Transaction]:
     """Packs writes into transactions."""
-    return Room.of(limits, per_block=PER_BLOCK).pack(
+    return Room.of(limits, per_block=_PER_BLOCK).pack(
         (each.twins[0] if isinstance(each, SampleWrite) else str(number), each.cost, each)
         for number, each in enumerate(writes)
     )
@@ -111,6 +116,7 @@ class Delivery:
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
         self._transactions = self._height = self._rejection_count = 0
+        self._window = _IN_FLIGHT[0]
         self._rejections = Problems()
         self._causes: dict[Hashable, str] = {}
         """Why nothing more is sent for a twin whose creation failed, or for a twin and series."""
@@ -124,11 +130,12 @@ class Delivery:
     async def send(self, transactions: Iterable[_Transaction], *, in_order: bool = False) -> None:
         """Sends one phase. After a failure it lets those in flight end, and raises the first."""
         flying: dict[asyncio.Task[None], set[Hashable]] = {}
-        limit = 1 if in_order else _IN_FLIGHT_MAX
         try:
             for writes in transactions:
                 hours = _hours_of(writes)
-                while len(flying) >= limit or any(hours & each for each in flying.values()):
+                while len(flying) >= (1 if in_order else self._window) or any(
+                    hours & each for each in flying.values()
+                ):
                     await _next_outcome(flying)
                 flying[asyncio.create_task(self._deliver(writes))] = hours
                 await asyncio.sleep(0)  # it is sent while the next one is built
@@ -198,7 +205,7 @@ class Delivery:
     async def _attempt(self, operations: Sequence[Operation], lifetime: int) -> TransactionReceipt:
         transaction = self._sender.draft(operations, (), lifetime).signed()
         self._journal.add(transaction)
-        is_settled = False
+        is_settled, sent_at = False, time.monotonic()
         try:
             status = await self._sender.submit(transaction, timeout_seconds=self._timeout_seconds)
             is_settled = True
@@ -211,6 +218,9 @@ class Delivery:
         finally:
             if is_settled or not transaction.deliveries.open:
                 self._journal.remove(transaction)
+        step = 1 if time.monotonic() - sent_at < LATE_SECONDS / 3 else -1
+        if self._window + step in _IN_FLIGHT:
+            self._window += step
         return receipt_of(status)
 
 

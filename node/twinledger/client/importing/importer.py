@@ -120,6 +120,10 @@ class Importer:
             self.timeout_seconds,
             skips_rejections=plan.skip_refused,
         )
+        if comparison.creations or comparison.changes:
+            # Before another member's node gets a value, a simulation asks whether its path is
+            # private. That would double the work.
+            await self.session.nodes.prefer(self.session.is_own)
         try:
             await delivery.send(work.models, in_order=True)
             await delivery.send(transactions_of(comparison.creations, limits))

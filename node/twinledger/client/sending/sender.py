@@ -383,7 +383,9 @@ class Sender:
             LedgerError: it would be refused, or this identity may not simulate it.
         """
         check_operations(operations, self._session.time.now_us)
-        attempt = partial(self.simulate_once, timeout_seconds=timeout_seconds, co_authors=co_authors)
+        attempt = partial(
+            self.simulate_once, timeout_seconds=timeout_seconds, co_authors=co_authors
+        )
         return await self.write(operations, attempt, timeout_seconds, dry_run=True)
 
     async def simulate_once(
