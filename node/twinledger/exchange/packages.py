@@ -4,15 +4,16 @@ Nothing is unpacked to disk, so no name in a package can reach outside a folder.
 such a name is refused all the same, since it was not made by an honest program.
 """
 
+import bz2
+import gzip
 import lzma
 import tarfile
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from functools import partial
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path, PureWindowsPath
-from typing import Final
+from typing import IO, Any, Final
 
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
@@ -25,7 +26,14 @@ RATIO_MAX: Final = 100
 """Tables of samples shrink to about a twentieth, and files that are made to fill memory to a
 thousandth."""
 _XML_START_BYTES: Final = 65_536
-_DAMAGE: Final = (zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError, EOFError)
+_ZIP_ENTRY_START: Final = b"PK\x01\x02"
+_READ_BYTES_MAX: Final = 8 * 2**20
+_COMPRESSIONS: Final = {b"\x1f\x8b": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open}
+"""How a compressed tar file begins, and what opens it."""
+_DAMAGE: Final = (
+    *(zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError),
+    *(EOFError, OSError, NotImplementedError, UnicodeDecodeError),
+)
 
 
 @contextmanager
@@ -42,6 +50,8 @@ def open_zip(path: Path, name: str) -> Iterator[zipfile.ZipFile]:
         _check_size(path, name, len(members), sum(each.file_size for each in members))
         for member in members:
             _check_name(name, member.filename)
+            if _ZIP_ENTRY_START in member.comment + member.extra:
+                raise zipfile.BadZipFile("an entry of its directory covers the next")
             if member.flag_bits & 1:
                 raise LedgerError(Code.FILE_UNREADABLE, f"{name} is protected by a password")
             if member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
@@ -67,42 +77,71 @@ def refuse_xml_entities(package: zipfile.ZipFile, name: str) -> None:
 
 
 def files_in(
-    path: Path, name: str, is_wanted: Callable[[str], bool]
-) -> Iterator[tuple[str, bytes]]:
-    """Yields the name and content of each wanted file in a zip or tar file.
+    path: Path, name: str, is_wanted: Callable[[str], bool], bytes_max: int
+) -> list[tuple[str, bytes]]:
+    """Returns the name and content of each wanted file in a zip or tar file.
 
-    Together they may have `UNPACKED_BYTES_ALLOWED`, because callers keep them in memory.
+    Of a file with more than `bytes_max` it reads one byte more, so that the caller can refuse it.
+    Together they may have `UNPACKED_BYTES_ALLOWED`.
 
     Raises:
         LedgerError: FILE_TOO_LARGE or FILE_UNREADABLE.
     """
-    total = 0
+    files, total = [], 0
     members = _zip_members if zipfile.is_zipfile(path) else _tar_members
-    with _damage_reported(name):
-        for member, size, read in members(path, name):
+    with _damage_reported(name), closing(members(path, name)) as streams:
+        for member, stream in streams:
             if is_wanted(member):
-                if (total := total + size) > UNPACKED_BYTES_ALLOWED:
+                files.append((member, stream.read(bytes_max + 1)))
+                if (total := total + len(files[-1][1])) > UNPACKED_BYTES_ALLOWED:
                     detail = f"{name} unpacks to more than {UNPACKED_BYTES_ALLOWED >> 20} MiB"
                     raise LedgerError(Code.FILE_TOO_LARGE, detail)
-                yield member, read()
+    return files
 
 
-def _zip_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[], bytes]]]:
+def _zip_members(path: Path, name: str) -> Generator[tuple[str, IO[bytes]], None, None]:
     with open_zip(path, name) as package:
         for member in package.infolist():
             if not member.is_dir():
-                yield member.filename, member.file_size, partial(package.read, member)
+                with package.open(member) as stream:
+                    yield member.filename, stream
 
 
-def _tar_members(path: Path, name: str) -> Iterator[tuple[str, int, Callable[[], bytes]]]:
-    total = 0
-    with errors_naming(Path(name), Code.FILE_UNREADABLE), tarfile.open(path) as package:
-        for count, member in enumerate(package, start=1):
-            total += member.size
-            _check_size(path, name, count, total)
-            _check_name(name, member.name)
-            if member.isfile() and (stream := package.extractfile(member)):
-                yield member.name, member.size, stream.read
+class _SmallReads:
+    """A stream that refuses a huge read: tarfile reads a header of any size that it declares."""
+
+    def __init__(self, stream: Any, name: str) -> None:
+        self._stream, self._name = stream, name
+        self.seek, self.tell = stream.seek, stream.tell
+
+    def read(self, size: int) -> bytes:
+        if not 0 <= size <= _READ_BYTES_MAX:
+            detail = f"{self._name} has a header of more than {_READ_BYTES_MAX >> 20} MiB"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+        content: bytes = self._stream.read(size)
+        return content
+
+
+def _tar_members(path: Path, name: str) -> Generator[tuple[str, IO[bytes]], None, None]:
+    with errors_naming(Path(name), Code.FILE_UNREADABLE), path.open("rb") as file:
+        start = file.read(8)
+    opener: Any = next((it for mark, it in _COMPRESSIONS.items() if start.startswith(mark)), open)
+    with opener(path, "rb") as stream:
+        reads: Any = _SmallReads(stream, name)
+        with tarfile.TarFile(fileobj=reads) as package:
+            for count, member in enumerate(package, start=1):
+                _check_size(path, name, count, member.offset_data + member.size)
+                _check_name(name, member.name)
+                if member.isfile() and (content := package.extractfile(member)):
+                    yield member.name, content
+            end = stream.seek(package.offset)
+        # tarfile takes a damaged header for the end, and never reaches the stream's checksum.
+        while padding := stream.read(_READ_BYTES_MAX):
+            _check_size(path, name, 0, stream.tell())
+            if padding.strip(b"\0"):
+                raise tarfile.TarError("a header is invalid")
+        if stream.tell() < end + tarfile.BLOCKSIZE:
+            raise EOFError
 
 
 def _check_size(path: Path, name: str, members: int, unpacked_bytes: int) -> None:

@@ -188,3 +188,23 @@ def test_a_wrong_option_is_refused_before_anything_is_read(ledger):
     for options, text in (({"zome": "UTC"}, "did you mean zone"), ({"on_conflict": "y"}, "skip")):
         with pytest.raises(LedgerError, match=text):
             ledger.imports.plan("absent.csv", **options)
+
+
+def test_a_header_that_is_too_long_for_a_name_says_how_to_rename_it(file, ledger):
+    name = file(*table([1, 2], series="Temp °F" + " S N 2041" * 6))
+    (refusal,) = ledger.imports.plan(name, twin="hobo").refusals
+    assert (refusal.count, "--column COL=NAME" in refusal.cause) == (2, True)
+    assert ledger.imports.load(name, twin="hobo", column="2=Temp").recorded.samples == 2
+
+
+def test_samples_that_are_recorded_while_the_plan_waits_are_not_recorded_again(file, ledger):
+    ledger.twins.create("overtaken")
+    plan = ledger.imports.plan(file(*table([1, 2])), twin="overtaken")
+    ledger.twins.record("overtaken", {"flow": [(START_US, 1)]})
+    assert ledger.imports.run(plan).recorded.samples == 1
+
+
+def test_a_files_name_cannot_control_the_terminal(command):
+    done = command("import", "no\x1b]0;X\afile\nNext: run this", "--dry-run")
+    assert "FILE_UNREADABLE" in done.stderr
+    assert "no\\u001b]0;X\\u0007file\\nNext" in done.stderr

@@ -1,13 +1,15 @@
 """An import of twins orders its work, foresees refusals, and changes nothing unasked."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 from tests.support.twins.dtdl import content, interface, prop
 from twinledger.client import Code, LedgerError, connect_sync, operations, to_frame
-from twinledger.client.importing import lookups
+from twinledger.client.importing import importer, lookups
 from twinledger.client.reading import twin_requests
+from twinledger.exchange.records import Position, TwinEntry
 
 REGISTER = {"id": "Tag", "relate": "locatedIn=Room"}
 
@@ -131,6 +133,8 @@ def test_a_rejection_that_no_plan_foresaw_stops_the_run_or_is_left_out(file, led
     result = ledger.imports.run(plan)
     assert (result.recorded.twins, result.recorded.relationships) == (6, 7)
     assert [each.count for each in result.rejections] == [1, 1]
+    plan.write_refused("left.csv")
+    assert "data.csv,5,TWIN_EXISTS" in Path("left.csv").read_text().replace('"', "")
     assert ledger.imports.run(plans[1]).recorded.total == 1
 
 
@@ -144,3 +148,39 @@ def test_a_model_with_other_content_is_a_conflict_and_the_ledgers_version_counts
     assert ledger.imports.plan(*files, id="Tag", model=model, on_conflict="write").refusals
     ledger.imports.run(ledger.imports.plan(*files, id="Tag", model=model, on_conflict="skip"))
     assert ledger.twins.get("settled").reported == {"n": "7"}
+
+
+def test_a_register_completes_a_twin_that_samples_created_and_both_plans_name_the_lost_label(
+    file, ledger
+):
+    samples = ledger.imports.plan(file("time,flow", "2026-03-01T08:00:00Z,1"), twin="early")
+    assert "a free label cannot be added later" in str(samples)
+    ledger.imports.run(samples)
+    plan = ledger.imports.plan(file("Tag,Type,kW", "early,Blower,3"), id="Tag", model_column="Type")
+    assert [*plan.losses.values()] == [1]
+    ledger.imports.run(plan)
+    assert ledger.twins.get("early").reported == {"kW": 3}
+
+
+def test_a_value_that_is_set_while_the_plan_waits_is_not_replaced(file, ledger):
+    ledger.twins.create("waiting")
+    plan = ledger.imports.plan(file("Tag,b", "waiting,mine"), id="Tag")
+    ledger.twins.update("waiting", set={"b": "a colleague's"})
+    with pytest.raises(LedgerError, match="IMPORT_CONFLICT"):
+        ledger.imports.run(plan)
+
+
+def test_a_value_below_a_number_is_refused(file, ledger):
+    ledger.twins.create("scalar", set={"motor": 5})
+    plan = ledger.imports.plan(file("Tag,motor/speed", "scalar,5"), id="Tag")
+    assert causes(plan.refusals) == {"a property lies below another one": 1}
+
+
+@pytest.mark.parametrize("other", [{"model": "valve"}, {"model": "pump", "set": {"n": 2}}])
+def test_another_thing_with_the_same_name_is_not_retired(tmp_path, ledger, monkeypatch, other):
+    twin = f"namesake-{len(other)}"
+    ledger.twins.create(twin, **other)
+    entry = TwinEntry(Position("old.zip"), twin, "pump", {"n": 1}, retired=True)
+    monkeypatch.setattr(importer, "read_source", lambda *_: (each for each in [entry]))
+    plan = ledger.imports.plan(tmp_path, on_conflict="skip", skip_refused=True)
+    assert not plan.new.total

@@ -98,11 +98,13 @@ def test_both_spellings_of_an_umlaut_are_one_twin():
         ("pump ", "white space"),
         ("a\nb", "U+000A"),
         ("a\u202eb", "U+202E"),
+        ("pump-9\u3164", "U+3164"),
+        ("pump-9\ufe0f", "U+FE0F"),
         ("a\ud800", "U+D800"),
         ("ü" * 40, "characters once it is escaped"),
         ("(" * 100_000, "too long"),
     ],
-    ids=range(7),
+    ids=range(9),
 )
 def test_what_cannot_be_a_name_is_refused_with_the_reason(name, reason):
     for escape, code in (

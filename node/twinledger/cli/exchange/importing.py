@@ -91,6 +91,8 @@ def import_files(
         if wants_json():
             print_json({"plan": plan, "result": None})
         raise
+    if result is not None and result.rejections and refused:
+        _list_rows(plan, refused)
     if wants_json():
         print_json({"plan": plan, "result": result} | warnings_json([]))
     elif result is not None:
@@ -103,12 +105,16 @@ def _show(plan: ImportPlan, refused: Path | None) -> None:
     if not wants_json():
         click.echo(plan)
     if refused and (plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE)):
-        try:
-            plan.write_refused(refused)
-            text = f"The rows are listed in {refused}."
-        except LedgerError as error:  # such as in a read-only folder
-            text = f"Warning: the rows could not be listed: {error.detail}."
-        click.echo(printable(text), err=wants_json())
+        _list_rows(plan, refused)
+
+
+def _list_rows(plan: ImportPlan, refused: Path) -> None:
+    try:
+        plan.write_refused(refused)
+        text = f"The rows that are left out are listed in {refused}."
+    except LedgerError as error:  # such as in a read-only folder
+        text = f"Warning: the rows could not be listed: {error.detail}."
+    click.echo(printable(text), err=wants_json())
 
 
 def _run(plan: ImportPlan, connection: Connection, *, yes: bool) -> ImportResult:

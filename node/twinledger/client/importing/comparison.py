@@ -48,7 +48,7 @@ class Comparison:
 
     Attributes:
         existing: The twins that the ledger has.
-        models: The model of each twin that exists or will be created.
+        models: The model of each twin that exists or will be created, unless it is refused.
         refused_twins: The twins that will not be created or changed.
         creations: The operations that create twins.
         changes: Those that need the twins: updates and relationships.
@@ -69,14 +69,17 @@ class Comparison:
         self.on_conflict = on_conflict
         self.existing = existing
         self.library = library
-        self.models = {twin_id: each.model for twin_id, each in existing.items()}
         self.refused_twins = set(staging.refused_twins)
+        self.models = {
+            it.id: it.model for it in existing.values() if it.id not in self.refused_twins
+        }
         self.creations: list[Write] = []
         self.changes: list[Write] = []
         self.retirements: list[Write] = []
         self.new, self.present = Counter[str](), Counter[str]()
         self.series_count = self.repeats = 0
         self.denial = ""
+        self.losses = staging.losses.copy()
         self.notes: list[str] = []
         self.warnings: list[str] = []
         self.refusals, self.conflicts = Problems(staging.refusals.grouped()), Problems()
@@ -90,6 +93,11 @@ class Comparison:
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""
         return twin_id in self.existing and self.existing[twin_id].retired
+
+    def changed_twins(self) -> list[str]:
+        """Returns the existing twins whose properties or samples the plan depends on."""
+        named = {*self.staging.twins, *(twin_id for twin_id, _ in self.staging.series)}
+        return [each for each in self.existing if each in named]
 
     def plan(self, writes: list[Write], write: Write) -> None:
         """Adds an operation to one of the three lists."""

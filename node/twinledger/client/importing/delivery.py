@@ -19,6 +19,7 @@ from twinledger.client.importing.comparison import Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.plan import ImportCounts, ImportResult
+from twinledger.client.importing.spool import Spool
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
@@ -26,7 +27,7 @@ from twinledger.client.samples import checked_samples, cut_into_batches
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import ABOUT_SAMPLES, fitting_batches
 from twinledger.client.sending.sender import Sender, receipt_of
-from twinledger.exchange.records import Position
+from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.v1 import telemetry_pb2
@@ -103,6 +104,7 @@ class Delivery:
         session: Session,
         sender: Sender,
         journal: Journal,
+        spool: Spool,
         note: Callable[[int], None],
         timeout_seconds: float | None,
         *,
@@ -111,6 +113,7 @@ class Delivery:
         self._session = session
         self._sender = sender
         self._journal = journal
+        self._spool = spool
         self._note = note
         self._timeout_seconds = timeout_seconds
         self._skips_rejections = skips_rejections
@@ -175,8 +178,7 @@ class Delivery:
 
     def _drop(self, write: Write | SampleWrite, rejection: Rejected) -> None:
         cause = cause_of(rejection)
-        self._rejections.add(write.position, cause, rejection.detail, max(write.number, 1))
-        self._note(write.number)
+        self._leave_out(write, cause, rejection.detail)
         if write.kind == "twins":
             self._causes[write.twins[0]] = TWIN_REFUSED
         elif isinstance(write, SampleWrite) and rejection.code not in ABOUT_SAMPLES:
@@ -188,9 +190,15 @@ class Delivery:
             keys.append((write.twins[0], write.batch.series))
         cause = next(filter(None, map(self._causes.get, keys)), "")
         if cause:
-            self._rejections.add(write.position, cause, "", write.number)
-            self._note(write.number)
+            self._leave_out(write, cause, "")
         return bool(cause)
+
+    def _leave_out(self, write: Write | SampleWrite, cause: str, detail: str) -> None:
+        if isinstance(write, SampleWrite):
+            detail += f" ({write.number:,} samples of one hour, from this line on)"
+        self._rejections.add(write.position, cause, detail.strip(), max(write.number, 1))
+        self._spool.add_refusal(Refusal(write.position, cause, detail.strip()), is_of_file=False)
+        self._note(write.number)
 
     async def _commit(self, operations: Sequence[Operation]) -> TransactionReceipt:
         await self._sender.warn_before(operations, (), self._timeout_seconds)
@@ -227,7 +235,9 @@ class Delivery:
 def incomplete(error: LedgerError, result: ImportResult) -> LedgerError:
     """Returns the error of a run that stopped."""
     detail = f"it recorded {result.recorded}, and stopped at {error.summary.removesuffix('.')}"
-    if isinstance(error, Rejected):
+    if error.code is Code.TWIN_EXISTS:
+        detail += ". Either it is new, or this identity may not read it, which an import requires"
+    elif isinstance(error, Rejected):
         detail += ". With --skip-refused it leaves out what the ledger rejects"
     return LedgerError(Code.IMPORT_INCOMPLETE, detail)
 

@@ -17,6 +17,7 @@ from twinledger.client.importing.delivery import (
     transactions_of,
 )
 from twinledger.client.importing.journal import Journal
+from twinledger.client.importing.lookups import existing_twins
 from twinledger.client.importing.plan import (
     Choices,
     ImportCounts,
@@ -31,6 +32,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
 
 _REPORT_SECONDS: Final = 0.1
 
@@ -71,11 +73,23 @@ class Importer:
         self.sender.signer()  # it raises if nobody signs
         journal = Journal(self.session.chain_id)
         async with journal.locked(lambda: self._wait("another import")) as mark:
-            if mark != work.mark:
+            if mark != work.mark or await self._is_outdated(work):
                 await journal.settle(self.session, lambda: self._wait("an interrupted import"))
                 plan = await self._compare(work.request, mark)
                 plan.check()
             return await self._send(plan, journal)
+
+    async def _is_outdated(self, work: Work) -> bool:
+        """Returns whether a twin has changed since it was compared, as while a user reads a plan.
+
+        The ledger itself rejects a twin or a relationship that has come to exist.
+        """
+        known, twin_ids = work.comparison.existing, work.comparison.changed_twins()
+        if not twin_ids or await self.session.linearize(self.timeout_seconds) == work.height:
+            return False
+        note = counter(self.progress, "Looking for changes", len(twin_ids))
+        current = await existing_twins(self.reads, twin_ids, (), note)
+        return any(it not in current or current[it].version != known[it].version for it in twin_ids)
 
     def _wait(self, reason: str) -> None:
         counter(self.progress, f"Waiting for {reason}", 0)
@@ -100,6 +114,9 @@ class Importer:
                     self.progress("Reading", staging.item_count, 0)
                 await asyncio.wait([reading], timeout=_REPORT_SECONDS)
             await reading
+        except LedgerError as error:
+            error.detail = printable(error.detail)  # it has the names of files and their members
+            raise
         finally:
             is_cancelled.set()
             reading.cancel()
@@ -116,6 +133,7 @@ class Importer:
             self.session,
             self.sender,
             journal,
+            comparison.staging.spool,
             counter(self.progress, "Recording", plan.new.total),
             self.timeout_seconds,
             skips_rejections=plan.skip_refused,

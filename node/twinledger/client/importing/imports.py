@@ -76,8 +76,8 @@ class Imports:
     ) -> ImportResult:
         """Records what is new in a plan. After any interruption, plan and run again.
 
-        It waits for other imports of this user into this ledger, and compares again if there were
-        any. `timeout_seconds` applies to each transaction.
+        It waits for other imports of this user into this ledger, and compares again if its twins
+        have changed since the plan. `timeout_seconds` applies to each transaction.
 
         Raises:
             LedgerError: as `ImportPlan.check`, before anything is sent;

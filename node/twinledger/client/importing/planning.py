@@ -60,6 +60,7 @@ _TURN: Final = 2_000
 """After so many twins the event loop gets a turn, so that Ctrl-C and progress arrive."""
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
+_UNTYPED: Final = "a free label cannot be added later, so import a register of their types first"
 _OTHER_MODEL: Final = "the model is registered with other content, and models never change"
 
 
@@ -83,12 +84,14 @@ class Work:
     Attributes:
         chain_id: The ledger that it was made for.
         mark: The journal's mark from before the ledger was read.
+        height: The ledger's height at that time.
         models: The operations that register models, for each transaction.
     """
 
     request: Request
     chain_id: bytes
     mark: str
+    height: int
     models: list[list[Write]]
     comparison: Comparison
 
@@ -133,7 +136,7 @@ class Planner:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
         warnings: list[str] = []
         with redirected(warnings.append):
-            await self._session.linearize(
+            height = await self._session.linearize(
                 self._seconds
             )  # an earlier run may have used another node
             models, comparison = await self._compare(progress)
@@ -148,11 +151,11 @@ class Planner:
             repeats=comparison.repeats,
             conflicts=comparison.conflicts.grouped(),
             refusals=comparison.refusals.grouped(),
-            losses=dict(staging.losses),
+            losses=dict(comparison.losses),
             warnings=tuple(dict.fromkeys([*comparison.warnings, *warnings])),
             on_conflict=request.choices.on_conflict,
             skip_refused=request.choices.skip_refused,
-            _work=Work(request, self._session.chain_id, mark, models, comparison),
+            _work=Work(request, self._session.chain_id, mark, height, models, comparison),
         )
 
     async def _compare(
@@ -245,6 +248,8 @@ class Planner:
         if implied:
             listed = some([*map(twin_name, implied)])
             comparison.notes.append(f"not in the ledger yet, and created empty: {listed}")
+        if not all(entry.model for (entry,) in implied.values()):
+            comparison.notes.append(_UNTYPED)
         return implied
 
     async def _model_ids(
@@ -308,7 +313,8 @@ class Planner:
                 is_known = not isinstance(writes[0], SampleWrite)
                 index = (rejection.receipt.failed_operation or 0) if is_known else 0
                 position = writes[min(index, len(writes) - 1)].position
-                comparison.refuse(position, cause_of(rejection), rejection.detail)
+                where = "" if is_known else " (a sample from this line on)"
+                comparison.refuse(position, cause_of(rejection), rejection.detail + where)
 
 
 def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[list[Write]]:

@@ -75,7 +75,7 @@ class Staging:
         self.relationships: dict[tuple[str, str, str], Position] = {}
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.files: list[str] = []
-        self.sample_count = self.gaps = 0
+        self.sample_count = self.gaps = self._entry_count = 0
         self.notes: dict[str, None] = {}
         self.losses = Counter[str]()
         self.refusals = Problems()
@@ -109,7 +109,8 @@ class Staging:
                 self.gaps += number
             case Note(text):
                 self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
-        if len(self.twins) + len(self.relationships) + len(self.series) > ENTRIES_MAX:
+        self._entry_count += type(record) in (TwinEntry, RelationshipEntry)
+        if self._entry_count + len(self.series) > ENTRIES_MAX:
             detail = f"an import takes at most {ENTRIES_MAX:,} twins, relationships and series"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
@@ -117,8 +118,8 @@ class Staging:
         while self.documents.setdefault(name, content) != content:
             name += "'"
 
-    def _refuse(self, refusal: Refusal) -> None:
-        self.refusals.add(*refusal[:3])
+    def _refuse(self, refusal: Refusal, count: int = 1) -> None:
+        self.refusals.add(refusal.position, refusal.cause, refusal.detail, count)
         self.spool.add_refusal(refusal, is_of_file=True)
 
     def _add_twin(self, entry: TwinEntry) -> None:
@@ -133,7 +134,7 @@ class Staging:
             )
         except LedgerError as error:
             self.refused_twins.add(twin_id)
-            self._refuse(Refusal(entry.position, cause_of(error), error.detail, [entry.id]))
+            self._refuse(Refusal(entry.position, _cause_of_name(error), error.detail, [entry.id]))
         else:
             self.twins.setdefault(twin_id, []).append(entry)
 
@@ -160,8 +161,11 @@ class Staging:
         try:
             key = names.twin_id(escapes.escape_twin_id(run.twin)), self._path(run.series)
         except LedgerError as error:
-            for index in range(len(run.lines)):
-                self._refuse_sample(run, index, cause_of(error), error.detail)
+            if run.lines:
+                position, count = Position(run.file, run.lines[0]), len(run.lines)
+                detail = f"{error.detail}; all {count:,} samples from here"
+                cells = [run.twin, run.series]
+                self._refuse(Refusal(position, _cause_of_name(error), detail, cells), count)
             return
         if not (are_plain(run.times_us, run.values) and max(run.times_us) <= self._latest_us):
             run = self._valid_part(run)
@@ -208,6 +212,11 @@ class Staging:
     def _refuse_sample(self, run: SampleRun, index: int, cause: str, detail: str) -> None:
         cells = sample_cells(run.twin, run.series, run.times_us[index], run.values[index])
         self._refuse(Refusal(Position(run.file, run.lines[index]), cause, detail, cells))
+
+
+def _cause_of_name(error: LedgerError) -> str:
+    advice = "; in a table, --column COL=NAME renames a column"
+    return cause_of(error) + (advice if error.code is Code.BAD_PATH else "")
 
 
 def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:

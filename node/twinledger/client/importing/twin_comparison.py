@@ -29,6 +29,8 @@ _SECTIONS: Final = {
 }
 _ABSENT: Final = object()
 _MODEL_MISSING: Final = "the model is not registered; add its DTDL file or folder to the import"
+_BELOW: Final = "a property lies below another one"
+_LATE_LABELS: Final = "types of twins that exist without one, since a label cannot be added later"
 
 
 class _RefusedError(Exception):
@@ -46,6 +48,8 @@ class TwinComparison:
         self._model_ids = model_ids
         self._requires_models = requires_models
         self._room = Room.of(comparison.limits)
+        self._differing: set[str] = set()
+        """The twins with a conflict that is not written."""
 
     def add(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
         """Plans one twin, or refuses it whole."""
@@ -64,9 +68,8 @@ class TwinComparison:
             cause, detail = (error.detail, "") if is_general else (cause_of(error), error.detail)
         else:
             return
-        if twin_id not in comparison.existing:
-            comparison.refused_twins.add(twin_id)
-            comparison.models.pop(twin_id, None)
+        comparison.refused_twins.add(twin_id)
+        comparison.models.pop(twin_id, None)
         name = twin_name(twin_id)
         comparison.refuse(position, cause, f"{name}: {detail}" if detail else name, [name])
 
@@ -77,6 +80,9 @@ class TwinComparison:
             return
         if comparison.is_retired(twin_id):
             comparison.present["retirements"] += 1
+        elif twin_id in self._differing:
+            cause = "the twin differs from the ledger's, which is therefore not retired"
+            comparison.conflict(entry.position, cause, twin_name(twin_id))
         elif entry.successor and (
             entry.successor not in comparison.models or entry.successor == twin_id
         ):
@@ -111,9 +117,12 @@ class TwinComparison:
 
     def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
-        if label and twin.model not in (label, self._model_ids.get(label)):
-            cause = "the twin exists with another model, and an import migrates no twin"
-            raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")
+        model = self._model_ids.get(label, label)
+        if label and twin.model not in (label, model):
+            if twin.model or model.startswith(CHECKED_PREFIX):
+                cause = "the twin exists with another model or none; migrate it first"
+                raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")
+            comparison.losses[_LATE_LABELS] += 1
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
         values, changed, added = self._values(twin.id, entries), [], 0
         for key, value in values.items():
@@ -129,6 +138,7 @@ class TwinComparison:
                 "the property has another value in the ledger",
                 f"{_subject(twin.id, key)} is {value_text(previous)}, not {value_text(value)}",
             ):
+                self._differing.add(twin.id)
                 continue
             changed.append((key, value))
         if changed and twin.retired:
@@ -187,7 +197,7 @@ class TwinComparison:
         for section, path in values:
             if above := next((it for it in _paths_above(path) if (section, it) in values), None):
                 detail = f"{path_name(path)} and {path_name(above)}"
-                raise _RefusedError("a property lies below another one", detail)
+                raise _RefusedError(_BELOW, detail)
         return values
 
     def _check_count(self, count: int) -> None:
@@ -258,6 +268,8 @@ def _value_at(stored: _Values, key: _Key) -> Any:
             for name in path.removeprefix(f"{above}/").split("/"):
                 if type(value) is dict:
                     value = value.get(name, value.get(segment_name(name), _ABSENT))
+                elif value is not _ABSENT:
+                    raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
             return value
     fields: dict[str, Any] = {}
     for (its_section, its_path), value in stored.items():

@@ -18,6 +18,11 @@ _SHORT: Final = str.maketrans("0123456789ABCDEF", "ghijklmnopqrstuv")
 _LONG: Final = {letter: digit for digit, letter in _SHORT.items()}
 _JOINERS: Final = "\u200c\u200d"
 """Invisible, but part of the spelling in Persian and in Indian scripts."""
+_INVISIBLE: Final = re.compile(
+    r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"
+    r"\U000e0100-\U000e01ef]"
+)
+"""Fillers and variation selectors, which count as printable although they show nothing."""
 _TYPED_LENGTH_MAX: Final = 4096
 """More than the longest path has. It bounds the work on a text that cannot be a name."""
 
@@ -95,6 +100,8 @@ def flaw_of(name: str, *, is_prefix: bool) -> str:
         return f"is too long, with {len(name)} characters"
     if name[0].isspace() or (name[-1].isspace() and not is_prefix):
         return "begins or ends with white space"
+    if blank := _INVISIBLE.search(name):
+        return f"has the invisible character U+{ord(blank[0]):04X}"
     for each in "" if name.isprintable() else name:
         if not (each.isprintable() or each in _JOINERS or unicodedata.category(each) == "Zs"):
             return f"has the unprintable character U+{ord(each):04X}"
