@@ -10,12 +10,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from twinledger.exchange.archive.reading import is_archive, read_archive
-
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl
+from twinledger.exchange.archive.reading import is_archive, read_archive
 from twinledger.exchange.graphs.recognition import read_graph
 from twinledger.exchange.packages import files_in, open_zip
 from twinledger.exchange.records import Loss, ModelDocument, Note, Record
+from twinledger.exchange.tables.exported import read_exported
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_arrow, read_table
 from twinledger.files.user_files import errors_naming, is_model_file, read_model_files
@@ -73,6 +73,8 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
         return read_archive(path, name)
     if start.startswith(_COMPRESSED_STARTS) or start[_TAR_MARK] == b"ustar":
         return _read_package(path, name)
+    if start.startswith(_ZIP_START) and (exported := read_exported(path, name, mapping.sheet)):
+        return exported
     if (records := read_graph(path, name, mapping.sheet)) is not None:
         return records
     if start.startswith(_ZIP_START) and zipfile.is_zipfile(path):
@@ -86,6 +88,8 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
 def _read_folder(path: Path) -> Iterator[Record]:
     if is_archive(path):
         return read_archive(path, str(path))
+    if exported := read_exported(path, str(path)):
+        return exported
     try:
         documents, others = read_model_files([path], DOCUMENT_BYTES_MAX, looks_like_dtdl)
     except LedgerError as error:
@@ -94,7 +98,7 @@ def _read_folder(path: Path) -> Iterator[Record]:
 
 
 def _read_package(path: Path, name: str) -> Iterator[Record]:
-    files = [*files_in(path, name, is_model_file)]
+    files = files_in(path, name, is_model_file, DOCUMENT_BYTES_MAX)
     documents = [(f"{name}:{member}", it) for member, it in files if looks_like_dtdl(it)]
     if not documents:
         raise LedgerError(Code.FILE_UNREADABLE, f"{name} has no DTDL files; {_ONLY_MODELS}")
@@ -109,6 +113,23 @@ def _ontology(name: str, documents: Iterable[tuple[str, bytes]], others: int) ->
         yield Loss(f"JSON files in {name} that are not DTDL; name a file to import it", others)
 
 
+def _check_axes(frame: Any) -> None:
+    """Raises FILE_AMBIGUOUS for columns or an index that only their user can make plain."""
+    if frame.columns.nlevels > 1:
+        detail = (
+            "the DataFrame's columns have several levels, which may name twins or series: move one"
+            " into the rows with stack(), or join them with columns.map('/'.join)"
+        )
+        raise LedgerError(Code.FILE_AMBIGUOUS, detail)
+    levels = getattr(frame.index, "levels", [frame.index])
+    if any(str(each.dtype).startswith("period") for each in levels):
+        detail = (
+            "the index has periods, and a sample has one time: choose their start or end with"
+            " to_timestamp(how=...)"
+        )
+        raise LedgerError(Code.FILE_AMBIGUOUS, detail)
+
+
 def _arrow_table(source: Any) -> Any:
     """Converts a DataFrame or Series. An index that is more than row numbers becomes a column."""
     if not any(hasattr(source, each) for each in ("reset_index", "__arrow_c_stream__")):
@@ -121,6 +142,7 @@ def _arrow_table(source: Any) -> Any:
             return pa.table(source)
         if hasattr(source, "to_frame"):
             source = source.to_frame("value" if source.name is None else source.name)
+        _check_axes(source)
         is_numbering = source.index.name is None and source.index.dtype.kind in "iu"
         frame = source.reset_index(drop=is_numbering)
         return pa.Table.from_pandas(frame.rename(columns=str), preserve_index=False)

@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.exchange.records import Refusal
-from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.cells import cell_text, may_be_formula
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 
 _HEADER: Final = ("file", "line", "cause", "detail", "row")
 _START: Final = ",".join(_HEADER).encode("utf-8-sig")
 """The byte-order mark makes spreadsheets read UTF-8."""
+_CONTROL: Final = re.compile(r"[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 _NUMBER: Final = re.compile(r"[+-]?[0-9.,]+")
-_FORMULA: Final = re.compile(r"(^|[;\t\r\n])[\s\"]*[=+\-@]")
 
 
 def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:
@@ -32,9 +32,11 @@ def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:
             writer = csv.writer(file)
             writer.writerow(_HEADER)
             for (name, line), cause, detail, cells in refusals:
-                writer.writerow(map(_as_text, (name, str(line or ""), cause, detail, *cells)))
+                # After a semicolon, an option's dashes would count as a formula.
+                words = [each.replace("; --", ": --") for each in (cause, detail)]
+                writer.writerow(map(_as_text, (name, str(line or ""), *words, *cells)))
 
 
 def _as_text(cell: str) -> str:
-    is_formula = _FORMULA.search(cell) and not _NUMBER.fullmatch(cell)
-    return cell_text(cell, among_numbers=True) if is_formula else cell
+    is_formula = may_be_formula(cell) and not _NUMBER.fullmatch(cell)
+    return cell_text(cell, among_numbers=True) if is_formula or _CONTROL.search(cell) else cell

@@ -4,7 +4,8 @@ A table is read in blocks, a column at a time. Plain numbers and ISO times need 
 only the whole file can decide, such as day or month first, makes a reader scan it once more.
 
 Read in this order: ``mapping`` (the options), ``reading`` (the entry points), ``table`` (what all
-formats become), ``delimited`` with ``encodings``, ``sheets`` and ``parquet`` (the formats),
-``header`` (where the data begins), ``layout`` (what each column is for), ``samples`` and
-``registers`` (the records), ``times`` with ``dates`` and ``zones``, and ``values`` with ``cells``.
+formats become), ``delimited`` with ``encodings``, ``sheets`` with ``number_formats``, and
+``parquet`` (the formats), ``header`` (where the data begins), ``layout`` (what each column is for),
+``samples``, ``registers`` and ``exported`` (the records), ``times`` with ``dates``, ``zones`` and
+``midnights``, and ``values`` with ``cells``.
 """

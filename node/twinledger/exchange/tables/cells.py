@@ -4,11 +4,13 @@ import json
 import math
 import re
 from contextlib import suppress
+from datetime import datetime
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from twinledger.exchange.tables.dates import Time
 from twinledger.ledger import json_form
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
 
 BOOLEANS: Final = {
     **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
@@ -19,6 +21,11 @@ GAPS: Final = frozenset({"", "nan", "-nan", "null", "n/a", "#n/a", "#nv", "<na>"
 """In lower case. They mark a gap among texts too."""
 GAPS_AMONG_NUMBERS: Final = GAPS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
 SHEET_ERROR: Final = re.compile(r"#(DIV/0!|VALUE!|WERT!|REF!|BEZUG!|NAME\?|NUM!|NULL!|[A-Z_]+!)")
+FORMULA_SIGN: Final = r"[=+\-@\uff1d\uff0b\uff0d\uff20]"
+"""A pattern for what begins a formula. The last four are the full-width forms."""
+OWN_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", re.ASCII)
+LEFT_OUT: Final = re.compile(r"\[left out: [\d,]+ characters\]")
+"""What an exported sheet has in place of a value that is too long for a cell."""
 
 _NUMBER: Final = re.compile(
     r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
@@ -35,8 +42,10 @@ _PLAIN: Final = str.maketrans(
 _WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
 _NUMERAL_CHARACTERS_MAX: Final = 400
 _INFINITE: Final = re.compile(r"(?i)[+-]?(inf|infinity|∞)")
-_BEFORE_FORMULA: Final = re.compile(r";(?= *[=+\-@])")
-"""A spreadsheet that splits at semicolons would begin a cell here, whatever the quotes say."""
+_FORMULA_START: Final = rf'(?:[^\S\t\r\n]|")*+{FORMULA_SIGN}'
+_FORMULA: Final = re.compile(rf"(?:^|[;\t\r\n]){_FORMULA_START}")
+_BEFORE_FORMULA: Final = re.compile(rf";(?={_FORMULA_START})")
+_LONG_INTEGER: Final = re.compile(r"-?[1-9]\d{15,18}", re.ASCII)
 _WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
 
 
@@ -119,6 +128,28 @@ def name_in(cell: object) -> str:
 def json_value(text: str) -> Any:
     """Returns the value of a cell of JSON, or raises as ``json_form`` does."""
     return json_form.value_from_json(json_form.parse(text))
+
+
+def may_be_formula(text: str) -> bool:
+    """Returns whether a spreadsheet that opens a CSV file could run this cell, or a part of it.
+
+    One that splits at semicolons or tabs begins a cell after each, whatever the quotes say.
+    """
+    return bool(_FORMULA.search(text))
+
+
+def sheet_value(text: str) -> Any:
+    """Returns what a text in an exported sheet stands for, or raises as `json_value` does.
+
+    A sheet has no types for long integers, times, lists and null, so they are stored as texts.
+    """
+    is_json = text.startswith(('"', "[", "{")) and kind_of(text) is Kind.JSON
+    if is_json or text == "null" or _LONG_INTEGER.fullmatch(text):
+        return json_value(text)
+    if OWN_TIME.fullmatch(text):
+        with suppress(ValueError):
+            return Timestamp(Time.of(datetime.fromisoformat(text)).clock_us)
+    return text
 
 
 def cell_text(value: CanonicalValue, among_numbers: bool) -> str:

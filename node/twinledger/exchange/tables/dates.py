@@ -5,9 +5,8 @@ from datetime import date, datetime, timedelta
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 
-DAY_US: Final = 24 * HOUR_US
 EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
 MICROSECOND: Final = timedelta(microseconds=1)
 ORDERS: Final = ("dmy", "mdy", "ymd")
@@ -76,7 +75,7 @@ def date_in(text: str) -> str:
     return match[1] if match else ""
 
 
-def parse_time(text: str, order: str | None) -> Time:
+def parse_date_and_clock(text: str, order: str | None) -> Time:
     """Parses a date, perhaps with a time of day. `order` is one of `ORDERS`.
 
     Raises:
@@ -96,7 +95,7 @@ def parse_time(text: str, order: str | None) -> Time:
 
 @lru_cache(maxsize=4096)
 def parse_date(text: str, order: str | None) -> int:
-    """Returns the microseconds of a date's midnight, or raises as `parse_time` does."""
+    """Returns the microseconds of a date's midnight, or raises as `parse_date_and_clock` does."""
     parts = re.findall(rf"\d+|{_MONTH}", text.lower())
     if len(parts[0]) == len("yyyy") and parts[0].isdigit():
         order = "ymd"

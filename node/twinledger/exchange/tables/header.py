@@ -16,7 +16,7 @@ from twinledger.ledger.untrusted import printable
 HEAD_ROWS: Final = 200
 EXPORTED_COLUMNS: Final = ("id", "model", "owner", "retired", "successor")
 TIME_HEADER: Final = re.compile(
-    r"(local |utc )?(t|ts|time|date|date ?[/-]? ?time|time ?stamp|epoch|zeit|datum|uhrzeit"
+    r"(local |utc )?(t|ts|time|date|date ?[/-]? ?time|(t|time) ?stamp|epoch|zeit|datum|uhrzeit"
     r"|zeitstempel|datum ?/? ?(uhr)?zeit)( ?[(\[].*| utc.*| gmt.*| [mun]?s| local)?"
 )
 """Matches a folded header."""

@@ -10,10 +10,28 @@ from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, 
 from twinledger.exchange.tables.dates import CLOCK, date_in, looks_like_time
 from twinledger.exchange.tables.header import HEAD_ROWS, TIME_HEADER
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.midnights import midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
+_COUNTERS: Final = ("#", "RECORD")
+"""The row numbers of loggers, which may stand in any column."""
+_NAMING: Final = re.compile(
+    r"(sensor|tag|channel|device|meter|asset|kanal|gerät|zähler|messstelle|messpunkt)"
+    r"[ -]?(id|no|nr|number|nummer)\.?|id|sensor|tag|channel|device|kanal|gerät|messstelle"
+)
+"""Matches the folded header of a column whose numbers may be names."""
+_QUALITY: Final = re.compile(
+    r"(data |daten|opc ?|signal)?(quality|qualität|qualitaet|qual|qc|güte|validity|valid"
+    r"|gültigkeit|gültig|questionable|fraglich)[ -]?(code|flag|status|kennung)?"
+)
+_STATUS: Final = re.compile(r"(status|flags?)[ -]?(code)?")
+"""A quality in a long table. In a wide one it is more often a machine's state."""
+_VERDICT: Final = re.compile(
+    r"(?i:good|bad|uncertain|questionable|(in)?valid|gut|schlecht|unsicher|(un)?gültig)(?![a-z])"
+)
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
+_ADVISED_MAX: Final = 8
 _MIRROR_HEADER: Final = ["time", "time_us", "value"]
 
 
@@ -47,13 +65,14 @@ class Columns:
 
     Attributes:
         free: The columns that have no purpose yet.
+        ignored: The columns that --ignore names.
         notes: Sentences about columns that are left out.
     """
 
     def __init__(self, table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> None:
         self._table, self._first, self._mapping, self._doubts = table, first, mapping, doubts
         self.free = dict.fromkeys(range(len(table.header)))
-        ignored = [self.take(each, "--ignore") for each in mapping.ignore]
+        self.ignored = ignored = [self.take(each, "--ignore") for each in mapping.ignore]
         self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
 
     def take(self, wanted: str, option: str) -> int:
@@ -93,18 +112,18 @@ class Columns:
             self.free.clear()
         for index in [] if chosen else list(self.free):
             name, cells = self._table.header[index], self.cells(index)
-            if (
-                index == 0
-                and _ROW_NUMBERS.fullmatch(name)
-                and cells
-                and all(map(str.isdecimal, cells))
-            ):
-                self.notes.append("column 1 is taken for row numbers, and left out")
+            is_counter = name in _COUNTERS or (index == 0 and _ROW_NUMBERS.fullmatch(name))
+            if is_counter and cells and all(map(str.isdecimal, cells)):
+                self.notes.append(f"column {index + 1} is taken for row numbers, and left out")
                 del self.free[index]
             elif name or cells:
                 chosen[index] = name
                 del self.free[index]
         return chosen
+
+    def typed(self) -> set[int | None]:
+        """Returns the columns that --text or --number names, and so declares to hold values."""
+        return set(map(self._table.find, (*self._mapping.text, *self._mapping.number)))
 
     def check_names(self, names: dict[int, str]) -> None:
         """Adds a doubt for each column without a name of its own."""
@@ -150,7 +169,7 @@ def find_layout(
     """
     columns = Columns(table, first, mapping, doubts)
     layout = Layout(
-        times=[columns.take(each, "--time") for each in mapping.time],
+        times=[columns.take(midnight_option(table, each)[0], "--time") for each in mapping.time],
         twin=columns.take_optional(mapping.twin_column, "--twin-column"),
         series=columns.take_optional(mapping.series_column, "--series-column"),
         quality=columns.take_optional(mapping.quality, "--quality"),
@@ -167,13 +186,16 @@ def find_layout(
         return layout
     if not is_pair:
         _take_usual(table, columns, mapping, layout, chosen)
-        _check_quality(table, columns, mapping, layout, doubts)
+        _check_quality(table, columns, mapping, layout, doubts, has_values=bool(chosen))
     if layout.series is not None:
         _take_long_values(table, columns, layout, chosen, doubts)
     else:
         _take_wide_values(columns, layout, chosen, one_series)
-        if not mapping.column and not mapping.value_column:
-            _check_not_long(table, first, columns, layout, doubts)
+        if not mapping.column and not (mapping.value_column and mapping.series):
+            names = _naming_columns(table, columns, mapping, layout)
+            if one_series is None or _may_be_long(table, first, layout):
+                _check_not_long(table, names, doubts, is_one_series=one_series is not None)
+            _check_own_times(table, layout, doubts)
         _name_series(table, columns, mapping, layout, doubts, one_series)
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
@@ -191,9 +213,14 @@ def _take_times(
     if is_from_mirror(table):
         times = [0]
     elif not times and 0 in columns.free:
-        long_numbers = columns.mostly(re.compile(r"\d{8,}(\.\d+)?").fullmatch, [0])
-        times = [0] if mapping.time_format or long_numbers or not any(table.header) else []
-    if len(times) == 1 and dates and all(map(_is_day, columns.cells(times[0]))):
+        has_format = mapping.time_format or not any(table.header)
+        digits = re.compile(r"-?\d|.*\b\d{4}\b.*\d" if has_format else r"\d{8,}(\.\d+)?$")
+        times = columns.mostly(digits.match, [0])
+    if (
+        len(times) == 1
+        and dates
+        and all(map(_is_day, filter(looks_like_time, columns.cells(times[0]))))
+    ):
         # The time of day must not be taken for a series, or all samples would be at midnight.
         times += (
             [each for each in clocks if each in named]
@@ -211,7 +238,8 @@ def _take_times(
     elif not is_clear:
         doubts.add(
             f"the time may be in the columns {table.labels(times)}: add --time COL, or twice for a"
-            f" date and a time of day{advice}"
+            " date and a time of day; if they belong to different values, also choose those with"
+            f" --column COL{advice}"
         )
         return []
     for each in times:
@@ -240,16 +268,36 @@ def _take_usual(
 
 
 def _check_quality(
-    table: Table, columns: Columns, mapping: TableMapping, layout: Layout, doubts: Doubts
+    table: Table,
+    columns: Columns,
+    mapping: TableMapping,
+    layout: Layout,
+    doubts: Doubts,
+    *,
+    has_values: bool,
 ) -> None:
-    if layout.quality is None and (layout.series is not None or not mapping.column):
-        layout.quality = columns.take_usual("quality")
+    is_long = layout.series is not None
+    if layout.quality is None and (is_long or not mapping.column):
+        free = sorted(columns.free.keys() - columns.typed())
+        headers = {each: folded(table.header[each]) for each in free}
+        likely = [each for each in free if _QUALITY.fullmatch(headers[each])]
+        likely += columns.mostly(_VERDICT.match, free)
+        likely += [each for each in free if is_long and _STATUS.fullmatch(headers[each])]
+        likely = list(dict.fromkeys(likely))
+        if likely and (has_values or len(likely) < len(columns.free)):
+            layout.quality = likely[0]
+            del columns.free[likely[0]]
+            if len(likely) > 1:
+                doubts.add(
+                    f"the columns {table.labels(likely)} may hold qualities: add --quality COL, or"
+                    " choose the series with --column COL"
+                )
     if layout.quality is not None and not mapping.good:
         label = table.label(layout.quality)
         qualities = listed(map(quoted, dict.fromkeys(columns.cells(layout.quality))))
         doubts.add(
             f"the column {label} has the qualities {qualities}: add --quality {label} --good VALUE,"
-            f" or --ignore {label}"
+            f" or --ignore {label}" + ("" if is_long else f"; --column {label} makes it a series")
         )
     elif layout.quality is None and mapping.good:
         doubts.add("--good needs the column of qualities: add --quality COL")
@@ -285,27 +333,56 @@ def _take_wide_values(
     layout.values = columns.take_rest(chosen)
 
 
-def _check_not_long(
-    table: Table, first: Block, columns: Columns, layout: Layout, doubts: Doubts
-) -> None:
-    """Adds a doubt if a column may say what each row measures, so that the rows are no series."""
-    others = set(range(len(table.header))) - {*layout.times, layout.twin, layout.quality}
-    others = set(filter(columns.cells, others))
+def _naming_columns(
+    table: Table, columns: Columns, mapping: TableMapping, layout: Layout
+) -> list[int]:
+    """Returns the columns that may say what each row measures, so that the rows are no series."""
+    explained = {*layout.times, *layout.unused, *columns.ignored, layout.twin, layout.quality}
+    others = [i for i in range(len(table.header)) if i not in explained and columns.cells(i)]
     if len(others) < len(("name", "value")) or is_from_mirror(table):
-        return
-    identifying = [*layout.times, *([] if layout.twin is None else [layout.twin])]
-    rows = list(zip(*(first.columns[each] for each in identifying), strict=True))
-    shared = sum(count for count in Counter(rows).values() if count > 1)
-    names = columns.mostly(
-        lambda it: kind_of(it) is Kind.WORD and not looks_like_time(it), sorted(others)
+        return []
+    gaps = {each.strip().lower() for each in mapping.gap}
+    names = set(
+        columns.mostly(
+            lambda it: kind_of(it) is Kind.WORD and not (looks_like_time(it) or it.lower() in gaps),
+            others,
+        )
     )
-    has_value = any(folded(table.header[each]) == "value" for each in others)
-    if (names and has_value and len(layout.values) > 1) or (names and 2 * shared > len(rows)):
+    names.update(each for each in others if _NAMING.fullmatch(folded(table.header[each])))
+    values = layout.values if mapping.value_column or "*" in mapping.text else ()
+    return sorted(each for each in names - columns.typed() if each not in values)
+
+
+def _may_be_long(table: Table, first: Block, layout: Layout) -> bool:
+    """Returns whether the column of values is called just that, or most rows share their time."""
+    rows = list(zip(*(first.columns[each] for each in layout.times), strict=True))
+    shared = sum(count for count in Counter(rows).values() if count > 1)
+    return 2 * shared > len(rows) or [folded(table.header[i]) for i in layout.values] == ["value"]
+
+
+def _check_not_long(table: Table, names: list[int], doubts: Doubts, *, is_one_series: bool) -> None:
+    if not names:
+        return
+    advice = "if they do not, choose the values with --column COL"
+    if not is_one_series:
+        texts = " ".join(f"--text {table.label(each)}" for each in names[:_ADVISED_MAX])
+        advice = (
+            "add --series-column COL, --twin-column COL and --value-column COL as needed. If they"
+            f" hold values, add {texts} (or --number); else --ignore COL"
+        )
+    sentence = f"the columns {table.labels(names)} may say what each row measures"
+    doubts.add(f"{sentence}: {advice}", topic="no name")
+
+
+def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
+    """Adds a doubt if the table may be several side by side, each with its own times."""
+    times = sorted((layout.times[0], *layout.unused))
+    first = next((each for each in sorted(layout.values) if each > times[0]), None)
+    if first is not None and any(first < each < max(layout.values) for each in times):
         doubts.add(
-            f"the columns {table.labels(names)} may say what each row measures: add --series-column"
-            " COL, --twin-column COL and --value-column COL as needed, or choose the series with"
-            " --column COL",
-            topic="no name",
+            f"each of the columns {table.labels(times)} may hold the times of the values beside it:"
+            " import one at a time with --time COL and --column COL, or add --ignore"
+            f" {table.label(layout.unused[0])}"
         )
 
 

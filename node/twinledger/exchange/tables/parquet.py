@@ -34,17 +34,52 @@ def open_parquet(path: Path, name: str) -> Table:
     """
     with _damage_reported(name), pq.ParquetFile(path) as file:
         check_width(name, file.metadata.num_columns)
-        _check_size(name, file.metadata, path.stat().st_size)
-        schema = file.schema_arrow
+        schema, metadata = file.schema_arrow, file.metadata
+        fixed_bytes = sum(
+            it.type.byte_width for it in schema if pa.types.is_fixed_size_binary(it.type)
+        )
+        _check_size(name, metadata, fixed_bytes, path.stat().st_size)
+        groups = map(metadata.row_group, range(metadata.num_row_groups))
+        row_bytes_max = max([1, *(each.total_byte_size for each in groups)]) + fixed_bytes
+
+    def read(names: list[str], rows: int, dictionaries: list[str] | None) -> Iterator[Any]:
+        with pq.ParquetFile(
+            path, read_dictionary=dictionaries, buffer_size=2**16, pre_buffer=False
+        ) as file:
+            yield from file.iter_batches(max(1, rows), columns=names, use_threads=False)
 
     def batches(names: list[str], rows: int) -> Iterator[Any]:
-        # As dictionaries, texts can be measured before they are repeated in memory.
-        with pq.ParquetFile(path, read_dictionary=names, buffer_size=2**16, pre_buffer=False) as it:
-            yield from it.iter_batches(rows, columns=names, use_threads=False)
+        rows, done = min(rows, _BLOCK_BYTES_MAX // max(1, fixed_bytes)), 0
+        try:
+            # As dictionaries, texts can be measured before they are repeated in memory.
+            for batch in read(names, rows, names):
+                done += batch.num_rows
+                yield batch
+        except OSError as error:
+            if "not yet implemented" not in str(error).lower():
+                raise
+            # Texts in the delta encodings cannot be read so. A few rows at a time are safe too.
+            small = read(names, min(rows, _BLOCK_BYTES_MAX // row_bytes_max), None)
+            yield from _joined(small, rows, skipped=done)
 
     if len(set(schema.names)) < len(schema.names):
         raise LedgerError(Code.FILE_UNREADABLE, f"{name} has two columns of one name")
     return _table(name, schema, batches)
+
+
+def _joined(batches: Iterable[Any], rows: int, skipped: int) -> Iterator[Any]:
+    """Joins small batches until they have these rows or too many bytes, after skipping some."""
+    parts, count, size = [], 0, 0
+    for batch in batches:
+        part = batch.slice(min(skipped, batch.num_rows))
+        skipped = max(0, skipped - batch.num_rows)
+        parts.append(part)
+        count, size = count + part.num_rows, size + part.nbytes
+        if count >= rows or size > _BLOCK_BYTES_MAX:
+            yield from pa.Table.from_batches(parts).combine_chunks().to_batches()
+            parts, count, size = [], 0, 0
+    if count:
+        yield from pa.Table.from_batches(parts).combine_chunks().to_batches()
 
 
 def open_arrow(content: Any, name: str) -> Table:
@@ -55,13 +90,13 @@ def open_arrow(content: Any, name: str) -> Table:
     return _table(name, whole.schema, lambda _, rows: flat.to_batches(rows))
 
 
-def _check_size(name: str, metadata: Any, file_bytes: int) -> None:
+def _check_size(name: str, metadata: Any, fixed_bytes: int, file_bytes: int) -> None:
     groups = [metadata.row_group(each) for each in range(metadata.num_row_groups)]
-    cells = max(metadata.num_rows, sum(each.num_rows for each in groups)) * metadata.num_columns
+    rows = max(metadata.num_rows, sum(each.num_rows for each in groups))
     # Not by column: pyarrow aborts the process when it describes a damaged one.
-    unpacked_bytes = sum(each.total_byte_size for each in groups)
+    unpacked_bytes = max(sum(each.total_byte_size for each in groups), rows * fixed_bytes)
     for size, allowed, unit in (
-        (cells, CELLS_ALLOWED, "cells"),
+        (rows * metadata.num_columns, CELLS_ALLOWED, "cells"),
         (unpacked_bytes, UNPACKED_BYTES_ALLOWED, "bytes"),
     ):
         if size > max(allowed, RATIO_MAX * file_bytes):

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.exchange.records import Record
 from twinledger.exchange.tables.delimited import open_delimited
+from twinledger.exchange.tables.exported import exported_twins
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.registers import (
     RegisterReader,
-    exported_twins,
     read_tags,
     relationship_records,
 )

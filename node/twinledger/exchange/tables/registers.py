@@ -6,17 +6,14 @@ from typing import Any, Final
 
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.cells import (
-    BOOLEANS,
     GAPS,
     SHEET_ERROR,
     Kind,
     cell_text,
-    json_value,
     kind_of,
     name_in,
     written,
 )
-from twinledger.exchange.tables.header import EXPORTED_COLUMNS
 from twinledger.exchange.tables.layout import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
@@ -30,7 +27,6 @@ from twinledger.exchange.tables.table import (
     unused_cells,
 )
 from twinledger.exchange.tables.values import (
-    BAD_JSON,
     ERROR_CELL,
     GAP,
     Fault,
@@ -43,14 +39,25 @@ from twinledger.ledger.untrusted import printable
 
 NO_ID: Final = "rows without the name of a twin"
 NO_DATA: Final = (
-    "rows that repeat the header or add up the others; a twin of such a name needs JSON's quotes"
+    "rows that repeat the header, add up others or are a footer; a twin of such a name needs"
+    " JSON's quotes"
 )
 INCOMPLETE: Final = "relationships without a source, a name or a target"
 TAGS_MAX: Final = 1_000_000
 
 _LIST_MARK: Final = re.compile(r"[;,|\n]")
 _NO_NAMES: Final = (GAPS - {"nat", "nan"}) | {"-", "--", "\u2013", "\u2014"}
-_TOTAL: Final = re.compile(r"(?i)(grand |sub)?(totals?|sum|summe|gesamt):?")
+_SUM: Final = (
+    r"(grand |sub-?)?totals?|sum|(gesamt|zwischen|end|teil)?(summe|ergebnis)|(ins)?gesamt|übertrag"
+)
+_TOTAL: Final = re.compile(rf"(?i)({_SUM})(:.*)?")
+_GROUP_TOTAL: Final = re.compile(rf"(?i).+ ({_SUM}):?|({_SUM}) .+")
+"""As spreadsheets label subtotals. Meters have such names too, so the row must have no words."""
+_FOOTER: Final = re.compile(
+    r"(?i)(stand|erstellt|gedruckt|seite|quelle|created|printed|exported|generated|page|source)[ :]"
+    r"|[*©]|.*(: |\d[./]\d\d?[./]\d{4}| \d{4}-\d\d-\d\d)|(\S+ +){5}"
+)
+"""Matches the start of a remark. It must be alone in its row."""
 
 
 class _Names:
@@ -106,23 +113,23 @@ class RegisterReader:
         self._values = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
         )
-        self._last_line = 0
 
     def records(self) -> Iterator[Record]:
         """Yields the twins and their relationships, and then the notes on how they were read."""
-        table, example = self._table, None
+        table = self._table
+        examples: list[TwinEntry] = []
         for block in table.blocks():
             ids = map(self._names.one, block.columns[self._id])
             self._names.known.update(filter(_LIST_MARK.search, ids))
-            self._last_line = block.lines[-1] if block.lines else self._last_line
         for block in table.blocks():
             records = list(self._records_of(block))
             self._doubts.stop_if_any()
-            example = example or next((it for it in records if isinstance(it, TwinEntry)), None)
+            examples += (each for each in records if isinstance(each, TwinEntry))
+            del examples[1:-1]
             yield from records
         self._doubts.stop_if_any()
         yield from map(Note, table.summary(self._values.remarks))
-        if example:
+        for example in examples:
             values = [f"{key} = {cell_text(it, True)}" for key, it in example.reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
@@ -134,15 +141,23 @@ class RegisterReader:
 
     def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
         for whole in self._table.blocks():
-            ids = zip(whole.lines, whole.columns[self._id], strict=True)
-            block = whole.only([not self._fault_of(*each) for each in ids])
+            block = whole.only([not self._fault_of(whole, i) for i in range(len(whole.lines))])
             yield from ((each, block.lines, block.columns[each]) for each in self._properties)
 
-    def _fault_of(self, line: int, id_cell: object) -> str | None:
-        if not self._names.one(id_cell):
+    def _fault_of(self, block: Block, index: int) -> str | None:
+        """Returns why a row is no twin, if it is none."""
+        name = written(block.columns[self._id][index])
+        if not self._names.one(name):
             return NO_ID
-        is_total = line == self._last_line and _TOTAL.fullmatch(written(id_cell))
-        return NO_DATA if is_total or id_cell == self._table.header[self._id] else None
+        if name != name_in(name):
+            return None
+        others = (written(it[index]) for i, it in enumerate(block.columns) if i != self._id)
+        if _GROUP_TOTAL.fullmatch(name):
+            is_data = any(each and kind_of(each) is not Kind.NUMBER for each in others)
+        else:
+            is_data = not _FOOTER.match(name) or any(others)
+        is_data = is_data and not _TOTAL.fullmatch(name) and name != self._table.header[self._id]
+        return None if is_data else NO_DATA
 
     def _records_of(self, block: Block) -> Iterator[Record]:
         table = self._table
@@ -151,7 +166,7 @@ class RegisterReader:
         values = {each: self._column(each, block.columns[each]) for each in self._properties}
         for index in range(len(block.lines)):
             row = block.row(index)
-            if cause := self._fault_of(row[0], row[1][self._id]):
+            if cause := self._fault_of(block, index):
                 if any(map(written, row[1])):
                     yield table.refusal(row, cause)
             else:
@@ -191,41 +206,6 @@ def _relation(columns: Columns, text: str) -> tuple[str, int]:
         detail = f"--relate takes NAME=COL, such as locatedIn=Room, not {quoted(text)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return name, columns.take(column, "--relate")
-
-
-def exported_twins(table: Table) -> Iterator[Record]:
-    """Yields the twins of a table that an export wrote. Each of its cells has one meaning."""
-    paths = table.header[len(EXPORTED_COLUMNS) :]
-    for block in table.blocks():
-        yield from table.misfits(block)
-        yield from unused_cells(table, block, [EXPORTED_COLUMNS.index("owner")])
-        for row in map(block.row, range(len(block.lines))):
-            twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
-            sections: dict[str, dict[str, Any]] = {"reported": {}, "desired": {}}
-            try:
-                for path, cell in zip(paths, row[1][len(EXPORTED_COLUMNS) :], strict=True):
-                    section, _, rest = path.partition("/")
-                    key = (section, rest) if rest and section in sections else ("reported", path)
-                    if cell != "":
-                        sections[key[0]][key[1]] = _exported_value(cell, table)
-            except LedgerError as error:
-                yield table.refusal(row, BAD_JSON, error.detail)
-                continue
-            position, is_retired = (
-                Position(table.name, row[0]),
-                BOOLEANS.get(retired.lower(), False),
-            )
-            reported, desired = sections.values()
-            yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
-    yield Note(f"{table.name}: an export's table of twins")
-
-
-def _exported_value(cell: Any, table: Table) -> Any:
-    # In a spreadsheet, only lists and objects are JSON.
-    if not isinstance(cell, str) or not (table.separator or cell.startswith(("[", "{"))):
-        return cell
-    is_json = cell == "null" or kind_of(cell) is not Kind.WORD
-    return json_value(cell) if is_json else cell
 
 
 def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record]:

@@ -9,7 +9,14 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
-from twinledger.exchange.tables.cells import Kind, cell_text, name_in, written
+from twinledger.exchange.tables.cells import (
+    FORMULA_SIGN,
+    OWN_TIME,
+    Kind,
+    cell_text,
+    name_in,
+    written,
+)
 from twinledger.exchange.tables.layout import find_layout, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
@@ -31,10 +38,7 @@ from twinledger.ledger.untrusted import printable
 SERIES_MAX: Final = 1_000_000
 NO_NAME: Final = "rows that name no twin or no series"
 _OWN_HEADERS: Final = (["time", "value"], ["time", "twin", "series", "value"])
-_OWN_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z")
-_MIRROR_GUARD: Final = re.compile(
-    r"(?:^|(?<=[;\t\r\n]))'(?=[\s\"]*[=+\-@\uff1d\uff0b\uff0d\uff20])"
-)
+_MIRROR_GUARD: Final = re.compile(rf"(?:^|(?<=[;\t\r\n]))'(?=[\s\"]*{FORMULA_SIGN})")
 """The apostrophe with which the mirror keeps a text from running as a formula."""
 _NAMED_MAX: Final = 10
 
@@ -77,7 +81,7 @@ class SampleReader:
             table, layout.times, mapping, doubts, self._row_keys, is_one_series=self._is_one_series
         )
         is_own = list(table.header) in _OWN_HEADERS and table.separator == ","
-        is_own = is_own and all(_OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
+        is_own = is_own and all(OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
         style = Style.EXACT if is_own or self._is_one_series else Style.SAMPLES
         self._values = ValueReader(table, mapping, style, doubts, self._all_cells, self._subject)
         self._forced = self._forced_kinds()

@@ -1,7 +1,8 @@
 """Opens xlsx spreadsheets.
 
 calamine reads the cells. It allocates a sheet's whole rectangle, copies a shared text into every
-cell that uses it, and returns errors as empty cells. So a scan of the XML comes first.
+cell that uses it, returns errors as empty cells, and hides number formats. So a scan of the XML
+comes first.
 """
 
 import re
@@ -10,13 +11,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import date, time, timedelta
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, dropwhile, islice
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 from xml.parsers import expat
 
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip, refuse_xml_entities
+from twinledger.exchange.tables import number_formats
 from twinledger.exchange.tables.header import HEAD_ROWS, find_heading
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
@@ -36,6 +38,7 @@ CELLS_MAX: Final = 12_000_000
 """Of the rectangle from A1 to the last cell with a value."""
 _SPARSE_CELLS_MAX: Final = 2_000_000
 _SPARSENESS_MAX: Final = 100
+_STYLES_MAX: Final = 65_536
 _UNCALCULATED: Final = "#UNCALCULATED!"
 _REFERENCE: Final = re.compile(r"([A-Za-z]{1,7})(\d{1,9})", re.ASCII)
 _EXACT_MAX: Final = 2**53
@@ -49,13 +52,16 @@ class _Part:
     columns: int = 0
     cells: int = 0
     characters: int = 0
-    merged: int = 0
-    errors: dict[int, dict[int, str]] = field(default_factory=dict)
-    """The text of each error, by row from 1 and column from 0."""
+    merged: dict[int, dict[int, int]] = field(default_factory=dict)
+    """The last row of each cell that spans several, by its first row from 1 and column from 0."""
+    texts: dict[int, dict[int, str]] = field(default_factory=dict)
+    """What errors and padded codes show, by row and column likewise."""
+    percentages: set[int] = field(default_factory=set)
+    """The columns that have some."""
 
 
 class _Scan:
-    """Scans the XML files of a package. Shared texts must come before the sheets."""
+    """Scans the XML files of a package. Shared texts and styles must come before the sheets."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -64,6 +70,11 @@ class _Scan:
         self._row = self._column = 0
         self._type = self._text = ""
         self._has_formula = False
+        self._formats = dict(number_formats.PERCENTAGES)
+        self._styles = 0
+        self._style = ""
+        self._code_styles: dict[str, str] = {}
+        self._percent_styles: set[str] = set()
         self.sheet_ids: dict[str, str] = {}
         self.targets: dict[str, str] = {}
 
@@ -94,6 +105,7 @@ class _Scan:
             case "c":
                 self._type, self._text, self._has_formula = attributes.get("t", ""), "", False
                 self._column += 1
+                self._style = attributes.get("s", "0")
                 if reference := attributes.get("r"):
                     self._locate(reference)
             case "v" | "is" | "si":
@@ -105,13 +117,41 @@ class _Scan:
             case "sst" if int(attributes.get("uniqueCount", 0)) > CELLS_MAX:
                 raise self._too_large(f"declares more than the limit of {CELLS_MAX:,} texts")
             case "mergeCell":
-                first, _, last = attributes.get("ref", "").partition(":")
-                self._part.merged += re.sub(r"\D", "", first) != re.sub(r"\D", "", last or first)
+                self._add_merged(*attributes.get("ref", "").partition(":")[::2])
+            case element:
+                self._start_outside_sheet(element, attributes)
+
+    def _start_outside_sheet(self, element: str, attributes: dict[str, str]) -> None:
+        match element:
+            case "numFmt" | "cellXfs" | "xf":
+                self._add_style(element, attributes)
             case "sheet":
                 ids = (value for key, value in attributes.items() if key.endswith(":id"))
                 self.sheet_ids[attributes.get("name", "")] = next(ids, "")
             case "Relationship" if attributes.get("Type", "").endswith("sheet"):
                 self.targets[attributes.get("Id", "")] = _base_name(attributes.get("Target", ""))
+
+    def _add_merged(self, first: str, last: str) -> None:
+        self._locate(last or first)
+        last_row = self._row
+        self._locate(first)
+        if last_row > self._row:
+            self._part.merged.setdefault(self._row, {})[self._column - 1] = last_row
+
+    def _add_style(self, element: str, attributes: dict[str, str]) -> None:
+        format_id = attributes.get("numFmtId", "")
+        if element == "numFmt":
+            text = attributes.get("formatCode", "")[: number_formats.FORMAT_CHARACTERS_MAX]
+            self._formats.setdefault(format_id, text)
+        elif element == "cellXfs":  # the styles before it are not those of cells
+            self._styles, self._code_styles, self._percent_styles = 0, {}, set()
+        elif self._styles < _STYLES_MAX:
+            text = self._formats.get(format_id, "")
+            if number_formats.is_code(text):
+                self._code_styles[str(self._styles)] = text
+            elif number_formats.is_percentage(text):
+                self._percent_styles.add(str(self._styles))
+            self._styles += 1
 
     def _locate(self, reference: str) -> None:
         if not (match := _REFERENCE.fullmatch(reference)):
@@ -150,7 +190,13 @@ class _Scan:
         if self._type == "s":
             part.characters += self._lengths[int(text or 0)]
         elif self._type == "e":
-            part.errors.setdefault(self._row, {})[self._column - 1] = text
+            part.texts.setdefault(self._row, {})[self._column - 1] = text
+        elif self._style in self._percent_styles and self._type in ("", "n"):
+            part.percentages.add(self._column - 1)
+        elif self._style in self._code_styles and self._type in ("", "n") and text.isdecimal():
+            code = number_formats.code_text(text, self._code_styles[self._style])
+            part.texts.setdefault(self._row, {})[self._column - 1] = code
+            part.characters += len(code)
         if max(part.cells, part.rows * part.columns) > CELLS_MAX:
             raise self._too_large(
                 f"has a sheet of {part.rows:,} rows and {part.columns:,} columns; the limit is"
@@ -182,7 +228,7 @@ def _scanned_sheets(path: Path, name: str) -> dict[str, _Part]:
         if "workbook.xml" not in names or {"workbook.bin", "content.xml"} & set(names):
             detail = f"{name} is a zip file, but no xlsx spreadsheet; save the table as xlsx or CSV"
             raise LedgerError(Code.FILE_UNREADABLE, detail)
-        for wanted in ("workbook.xml", "workbook.xml.rels", "sharedstrings.xml"):
+        for wanted in ("workbook.xml", "workbook.xml.rels", "sharedstrings.xml", "styles.xml"):
             for member in (it for it in members if _base_name(it.filename) == wanted):
                 scan.of(package, member)
         targets = set(scan.targets.values())
@@ -209,11 +255,10 @@ def _check_size(name: str, part: _Part) -> None:
 class _Sheet:
     """One sheet, in memory."""
 
-    def __init__(self, path: Path, name: str, wanted: str | None) -> None:
+    def __init__(self, path: Path, name: str, parts: dict[str, _Part], wanted: str | None) -> None:
         from python_calamine import CalamineWorkbook  # noqa: PLC0415
 
         self._file_name = name
-        parts = _scanned_sheets(path, name)
         filled = [each for each, part in parts.items() if part.cells]
         self.name = _chosen(name, list(parts), filled, wanted)
         self.others = [each for each in filled if each != self.name]
@@ -231,7 +276,7 @@ class _Sheet:
             for number, cells in zip(range(1, self.part.rows + 1), rows, strict=False):
                 row = margin + [_plain(each) for each in cells]
                 row = (row + [""] * self.part.columns)[: self.part.columns]
-                for column, text in self.part.errors.get(number, {}).items():
+                for column, text in self.part.texts.get(number, {}).items():
                     row[column] = text
                 if any(each.strip() if isinstance(each, str) else True for each in row):
                     yield number, row
@@ -280,13 +325,37 @@ def sheet_rows(path: Path, name: str, sheet: str | None) -> Iterator[tuple[int, 
         LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE, FILE_AMBIGUOUS if several sheets have data and
             none is named, or BAD_REQUEST if the named one is missing.
     """
-    yield from _Sheet(path, name, sheet).rows()
+    yield from _Sheet(path, name, _scanned_sheets(path, name), sheet).rows()
 
 
 def open_sheet(path: Path, name: str, mapping: TableMapping) -> Table:
     """Finds the sheet and its header, or raises as `sheet_rows` does."""
-    sheet = _Sheet(path, name, mapping.sheet)
+    return _table(_Sheet(path, name, _scanned_sheets(path, name), mapping.sheet), name, mapping)
 
+
+class Workbook:
+    """A file of which several sheets are read. It raises as `sheet_rows` does.
+
+    Attributes:
+        sheets: Their names.
+    """
+
+    def __init__(self, path: Path, name: str) -> None:
+        parts = _scanned_sheets(path, name)
+        self._name, self._sheet = name, partial(_Sheet, path, name, parts)
+        self.sheets = list(parts)
+
+    def rows(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
+        """Returns what `sheet_rows` does."""
+        return self._sheet(sheet).rows()
+
+    def table(self, sheet: str) -> Table:
+        """Opens a sheet whose first row is its header."""
+        name = f"{self._name}, sheet {argument(sheet)}"
+        return _table(self._sheet(sheet), name, TableMapping(header_row=1))
+
+
+def _table(sheet: _Sheet, name: str, mapping: TableMapping) -> Table:
     def rows(first_line: int) -> Iterator[tuple[int, list[Any]]]:
         for line, cells in dropwhile(lambda row: row[0] < first_line, sheet.rows()):
             yield (
@@ -299,15 +368,38 @@ def open_sheet(path: Path, name: str, mapping: TableMapping) -> Table:
 
     def blocks() -> Iterator[Block]:
         rest = rows(heading.first_line)
+        rest = _unmerged(rest, sheet.part, name) if sheet.part.merged else rest
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
     table = heading.table(name, blocks, [f"sheet {argument(sheet.name)}"])
     if sheet.others:
         table.notes.append(f"sheets left out: {listed(map(argument, sheet.others))}")
-    if sheet.part.merged:
-        table.notes.append("a cell that is merged over several rows counts for the first one only")
+    if any(row >= heading.first_line for row in sheet.part.merged):
+        table.notes.append("a cell that is merged over several rows counts for each of them")
+    if columns := sorted(each for each in sheet.part.percentages if each < width):
+        table.notes.append(f"percentages are fractions, 85 % is 0.85: {table.labels(columns)}")
     return table
+
+
+def _unmerged(
+    rows: Iterator[tuple[int, list[Any]]], part: _Part, name: str
+) -> Iterator[tuple[int, list[Any]]]:
+    """Copies each merged cell into the further rows that it spans."""
+    spans: dict[int, tuple[int, Any]] = {}
+    characters = 0
+    for line, cells in rows:
+        spans = {column: span for column, span in spans.items() if span[0] >= line}
+        for column, (_, cell) in spans.items():
+            cells[column] = cell
+            characters += len(str(cell))
+        if characters > UNPACKED_BYTES_ALLOWED:
+            detail = f"{name} has more than {UNPACKED_BYTES_ALLOWED >> 20} MiB in merged cells"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+        for column, last in part.merged.get(line, {}).items():
+            if column < len(cells):
+                spans[column] = last, cells[column]
+        yield line, cells
 
 
 def _as_text(cell: date | time | timedelta) -> str:

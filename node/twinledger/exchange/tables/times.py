@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.dates import (
-    DAY_US,
     EPOCH,
     MICROSECOND,
     ORDERS,
@@ -19,13 +18,14 @@ from twinledger.exchange.tables.dates import (
     UnknownOrderError,
     date_in,
     parse_date,
-    parse_time,
+    parse_date_and_clock,
 )
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.midnights import Midnights, midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, quoted
 from twinledger.exchange.tables.zones import RepeatedHours, Zone, zone_in
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.limits import DAY_US, SECOND_US
 
 NO_TIME: Final = "times that cannot be read; --time-format takes their pattern"
 SKIPPED_TIME: Final = "times that the clocks skipped in spring; check --zone"
@@ -93,6 +93,10 @@ class TimeReader:
         self._is_zone_given = bool(mapping.zone)
         self._zone = Zone(mapping.zone or self._stated or "UTC")
         self._passes: dict[int, int] | None = None
+        meanings = {midnight_option(table, each)[1] for each in mapping.time} - {""}
+        self._midnight_ends_day = "end" in meanings
+        is_open = len(columns) > 1 and not meanings
+        self._midnights = Midnights(table, columns, doubts) if is_open else None
         self.has_local_times = self.has_nanoseconds = False
 
     @property
@@ -103,6 +107,8 @@ class TimeReader:
     def remarks(self) -> list[str]:
         """Returns how the times were read so far, as parts of a sentence."""
         remarks = {"dmy": ["day first"], "mdy": ["month first"]}.get(self._order or "", [])
+        if self._midnight_ends_day:
+            remarks.append("00:00 ends its day")
         if self.has_local_times and not self.is_utc_assumed:
             remarks.append(f"times in {self._zone.name}")
             if self._stated and not self._is_zone_given:
@@ -115,6 +121,12 @@ class TimeReader:
 
     def read(self, block: Block) -> Times:
         """Returns the times of a block's rows."""
+        times = self._times_of(block)
+        if self._midnights:
+            self._midnights.check(block, self._keys_of(block), times.times_us)
+        return times
+
+    def _times_of(self, block: Block) -> Times:
         texts = self._texts(block)
         exact, local, causes = self._parsed(texts, block.lines)
         if local:
@@ -152,7 +164,8 @@ class TimeReader:
     ) -> tuple[dict[str, int], dict[str, int], dict[str, str]]:
         """Returns by text the times in UTC, the local times, and why the others are none."""
         distinct = list(dict.fromkeys(texts))
-        if self._format in (None, *ORDERS) and (iso := _iso_times(distinct)):
+        may_be_iso = self._format in (None, *ORDERS) and not self._midnight_ends_day
+        if may_be_iso and (iso := _iso_times(distinct)):
             times, has_zone = iso
             return (times, {}, {}) if has_zone else ({}, times, {})
         exact: dict[str, int] = {}
@@ -168,6 +181,8 @@ class TimeReader:
             except (ValueError, ArithmeticError) as error:
                 causes[text] = EARLY_TIME if error.args == (EARLY_TIME,) else NO_TIME
             else:
+                if self._midnight_ends_day and not time.clock_us % DAY_US and "24:00" not in text:
+                    time = Time(time.clock_us + DAY_US, time.offset_us)
                 if time.clock_us not in _CALENDAR_US:
                     causes[text] = NO_TIME
                 elif time.offset_us is None:
@@ -184,10 +199,10 @@ class TimeReader:
             return Time.of(datetime.strptime(text, form))  # noqa: DTZ007 - the zone comes later
         if not _NUMBER.fullmatch(text):
             try:
-                return parse_time(text, self._order)
+                return parse_date_and_clock(text, self._order)
             except UnknownOrderError:
                 self._order = self._order_in_file()
-                return parse_time(text, self._order)
+                return parse_date_and_clock(text, self._order)
         if form == "excel":
             return _spreadsheet_time(Decimal(text.replace(",", ".")))
         if form in _UNITS_NS:

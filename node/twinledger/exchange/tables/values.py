@@ -42,7 +42,7 @@ CAUSES: Final = (NO_NUMBER, NO_BOOLEAN, NOT_FINITE, TOO_LONG, ERROR_CELL, BAD_JS
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
 _EXPONENT_CODE: Final = re.compile(r"(?m)^ *\d+[eE]\d")
-_PROOF_OF_MARK: Final = {
+_DECIMAL_MARK: Final = {
     mark: re.compile(rf"(?m)[{mark}](?!\d{{3}} *$)|^[ -]*(0|\d{{4,}})[{mark}]") for mark in ".,"
 }
 """Finds a mark that cannot separate thousands."""
@@ -90,9 +90,9 @@ class _Survey:
     """What the cells of one subject are. An example is a line and its cell."""
 
     counts: Counter[Kind] = field(default_factory=Counter)
-    proofs: dict[str, tuple[int, str]] = field(default_factory=dict)
+    decimal_marks: dict[str, tuple[int, str]] = field(default_factory=dict)
     """An example for each decimal mark that some number needs."""
-    doubtful: dict[str, tuple[int, str]] = field(default_factory=dict)
+    doubtful_marks: dict[str, tuple[int, str]] = field(default_factory=dict)
     """An example for each mark that may separate thousands or decimals."""
     units: dict[str, tuple[int, str]] = field(default_factory=dict)
     with_unit: int = 0
@@ -101,11 +101,14 @@ class _Survey:
 
     @property
     def likely_code(self) -> tuple[int, str] | None:
-        """A cell that would lose something as a number. 2.200 beside 7,5 is no version."""
-        return self.code or (None if "," in self.proofs else self.version)
+        """A cell that would lose digits as a number, such as 0071 or the version 1.10.
+
+        Beside a decimal comma, a point separates thousands and does not make a version.
+        """
+        return self.code or (None if "," in self.decimal_marks else self.version)
 
 
-class _Reading(NamedTuple):
+class _ValueFormat(NamedTuple):
     """How the cells of one subject are read."""
 
     kind: Kind
@@ -138,7 +141,7 @@ class ValueReader:
         numerals = [it for it in map(numeral_of, self._own_gaps) if it and not it.unit]
         self._gap_numbers = {it.value(self._mark_for(it)) for it in numerals}
         self._quick_gaps = {"", "NaN", "nan", "NULL", *mapping.gap}
-        self._readings: dict[Hashable, _Reading] | None = None
+        self._formats: dict[Hashable, _ValueFormat] | None = None
         self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
         self.notes: list[str] = []
         self.has_nulls = False
@@ -148,21 +151,21 @@ class ValueReader:
 
     def read(self, key: Hashable, cells: Sequence[Any]) -> tuple[list[Any], bool]:
         """Returns the value or the `Fault` of each cell, and whether there may be a fault."""
-        if self._readings is None and self._style is not Style.REGISTER:
+        if self._formats is None and self._style is not Style.REGISTER:
             is_text = self._subject_of(key).forced is Kind.WORD
             if not is_text and (result := self._numbers(cells, self._mark)):
                 return result
-        if self._readings is None:
-            self._readings = self._survey()
-        reading = self._readings.get(key, _Reading(Kind.NUMBER))
-        if reading.kind is Kind.NUMBER and (result := self._numbers(cells, reading.mark)):
+        if self._formats is None:
+            self._formats = self._survey()
+        form = self._formats.get(key, _ValueFormat(Kind.NUMBER))
+        if form.kind is Kind.NUMBER and (result := self._numbers(cells, form.mark)):
             return result
-        texts = {cell: self._value(cell, reading) for cell in set(cells) if type(cell) is str}
-        return [texts[it] if type(it) is str else self._value(it, reading) for it in cells], True
+        texts = {cell: self._value(cell, form) for cell in set(cells) if type(cell) is str}
+        return [texts[it] if type(it) is str else self._value(it, form) for it in cells], True
 
     def read_plain(self, cells: Sequence[Any]) -> list[Any] | None:
         """Returns the numbers of several subjects at once, as long as all cells have been plain."""
-        return self._plain(cells, self._mark) if self._readings is None else None
+        return self._plain(cells, self._mark) if self._formats is None else None
 
     def _numbers(self, cells: Sequence[Any], mark: str | None) -> tuple[list[Any], bool] | None:
         """Returns what `read` does, if all cells are plain numbers or the commonest gaps."""
@@ -196,7 +199,7 @@ class ValueReader:
         if ("e" in text or "E" in text) and _has_exponent_code(text):
             return None
         if mark is None and not self._is_point_known and "." in text:
-            if not _PROOF_OF_MARK["."].search(text):
+            if not _DECIMAL_MARK["."].search(text):
                 return None
             self._is_point_known = True
         try:
@@ -206,45 +209,43 @@ class ValueReader:
             return None
         return values
 
-    def _value(self, cell: Any, reading: _Reading) -> Any:
+    def _value(self, cell: Any, form: _ValueFormat) -> Any:
         text = written(cell)
         lower = text.lower()
         if not text or lower in self._own_gaps:
             return GAP
-        if reading.is_verbatim:
+        if form.is_verbatim:
             return text
         if self._style is Style.EXACT and text in ("null", "true", "false"):
             self.has_nulls |= text == "null"
             return json.loads(text)
         gaps_among_texts = () if self._style is Style.EXACT else GAPS
-        if lower in (gaps_among_texts if reading.kind is Kind.WORD else GAPS_AMONG_NUMBERS):
+        if lower in (gaps_among_texts if form.kind is Kind.WORD else GAPS_AMONG_NUMBERS):
             return GAP
         if SHEET_ERROR.fullmatch(text):
             return Fault(ERROR_CELL)
-        return self._by_kind(text if isinstance(cell, str) else cell, reading)
+        return self._by_kind(text if isinstance(cell, str) else cell, form)
 
-    def _by_kind(self, cell: Any, reading: _Reading) -> Any:
+    def _by_kind(self, cell: Any, form: _ValueFormat) -> Any:
         kind = kind_of(cell)
-        if kind is Kind.JSON and (reading.kind is Kind.WORD or self._style is not Style.SAMPLES):
+        if kind is Kind.JSON and (form.kind is Kind.WORD or self._style is not Style.SAMPLES):
             try:
                 return json_value(cell) if isinstance(cell, str) else cell
             except LedgerError:
                 return Fault(BAD_JSON)
-        if reading.kind is Kind.WORD:
+        if form.kind is Kind.WORD:
             return written(cell)
-        if kind is not reading.kind:
-            return Fault(NO_NUMBER if reading.kind is Kind.NUMBER else NO_BOOLEAN)
-        return (
-            BOOLEANS[written(cell).lower()] if kind is Kind.BOOLEAN else self._number(cell, reading)
-        )
+        if kind is not form.kind:
+            return Fault(NO_NUMBER if form.kind is Kind.NUMBER else NO_BOOLEAN)
+        return BOOLEANS[written(cell).lower()] if kind is Kind.BOOLEAN else self._number(cell, form)
 
-    def _number(self, cell: Any, reading: _Reading) -> Any:
+    def _number(self, cell: Any, form: _ValueFormat) -> Any:
         if isinstance(cell, str):
             if (numeral := numeral_of(cell)) is None:
                 return Fault(NOT_FINITE)
-            if reading.mark not in numeral.marks or (numeral.unit and not self._strips_units):
+            if form.mark not in numeral.marks or (numeral.unit and not self._strips_units):
                 return Fault(NO_NUMBER)
-            cell = numeral.value(reading.mark)
+            cell = numeral.value(form.mark)
         if cell in self._gap_numbers:
             return GAP
         self._note_likely_gap(cell)
@@ -259,22 +260,22 @@ class ValueReader:
             if note not in self.notes:
                 self.notes.append(note)
 
-    def _survey(self) -> dict[Hashable, _Reading]:
+    def _survey(self) -> dict[Hashable, _ValueFormat]:
         surveys: dict[Hashable, _Survey] = {}
         for key, lines, cells in self._cells():
             self._add(surveys.get(key) or surveys.setdefault(key, _Survey()), lines, cells)
         subjects = {key: self._subject_of(key) for key in surveys}
         kinds = {key: self._kind(subjects[key], each) for key, each in surveys.items()}
         numeric = {key: each for key, each in surveys.items() if kinds[key] is Kind.NUMBER}
-        marks = {mark for each in numeric.values() for mark in each.proofs}
-        readings = {
-            key: _Reading(kind, is_verbatim=subjects[key].forced is Kind.WORD)
+        marks = {mark for each in numeric.values() for mark in each.decimal_marks}
+        formats = {
+            key: _ValueFormat(kind, is_verbatim=subjects[key].forced is Kind.WORD)
             for key, kind in kinds.items()
         }
         for key, survey in numeric.items():
             self._check_numbers(subjects[key], survey)
-            readings[key] = _Reading(Kind.NUMBER, self._mark or self._mark_of(survey, marks))
-        if not self._mark and any(each.mark == "," for each in readings.values()):
+            formats[key] = _ValueFormat(Kind.NUMBER, self._mark or self._mark_of(survey, marks))
+        if not self._mark and any(each.mark == "," for each in formats.values()):
             self.remarks.append("decimal comma")
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
         has_units = any(each.units for key, each in surveys.items() if kinds[key] is Kind.WORD)
@@ -285,15 +286,17 @@ class ValueReader:
         units = dict.fromkeys(unit for each in numeric.values() for unit in each.units)
         if units and self._strips_units:
             self.notes.append(f"units are removed, and not stored: {listed(map(printable, units))}")
-        return readings
+        return formats
 
     def _add(self, survey: _Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
         filled = [each for each in cells if each not in self._quick_gaps]
         counts: Iterable[tuple[Any, int]]
-        if witness := self._witness(filled):
-            counts = [(witness[0], len(filled))]
+        if representative := self._representative(filled):
+            counts = [(representative[0], len(filled))]
+            line_of = {representative[0]: lines[cells.index(representative[0])]}
         else:
             counts = Counter(filled).items()
+            line_of = dict(zip(reversed(cells), reversed(lines), strict=True))
         for cell, count in counts:
             text = written(cell)
             if text.lower() in GAPS_AMONG_NUMBERS or text.lower() in self._own_gaps:
@@ -303,10 +306,10 @@ class ValueReader:
             survey.counts[kind_of(text if isinstance(cell, str) else cell)] += count
             if isinstance(cell, str) and (numeral := numeral_of(text)):
                 survey.with_unit += count if numeral.unit else 0
-                self._add_numeral(survey, numeral, lambda it=cell: (lines[cells.index(it)], it))  # type: ignore[misc]
+                self._add_numeral(survey, numeral, (line_of[cell], cell))
 
-    def _witness(self, cells: Sequence[Any]) -> list[Any]:
-        """Returns the cell that says most about some plain numbers; none if they are not plain."""
+    def _representative(self, cells: Sequence[Any]) -> list[Any]:
+        """Returns the cell that best shows the decimal mark; none unless all are plain numbers."""
         if self._style is Style.REGISTER or not cells:
             return []
         for mark in ".,":
@@ -315,29 +318,29 @@ class ValueReader:
             if not isinstance(cells[0], str):
                 return [cells[0]]
             text = "\n".join(cells)
-            proof = _PROOF_OF_MARK[mark].search(text)
-            return [cells[text.count("\n", 0, proof.start() if proof else max(0, text.find(mark)))]]
+            certain = _DECIMAL_MARK[mark].search(text)
+            return [
+                cells[text.count("\n", 0, certain.start() if certain else max(0, text.find(mark)))]
+            ]
         return []
 
-    def _add_numeral(
-        self, survey: _Survey, numeral: Numeral, example: Callable[[], tuple[int, str]]
-    ) -> None:
+    def _add_numeral(self, survey: _Survey, numeral: Numeral, example: tuple[int, str]) -> None:
         digits = numeral.digits
-        # 1.100.200 is more often a version or an address than a number, so it proves nothing.
-        is_proof = len(numeral.marks) == 1 and ("," in digits or digits.count(".") == 1)
-        is_proof |= bool(numeral.exponent) and digits.count(".") + digits.count(",") == 1
+        # 1.100.200 is more often a version or an address than a number, so it shows no mark.
+        is_certain = len(numeral.marks) == 1 and ("," in digits or digits.count(".") == 1)
+        is_certain |= bool(numeral.exponent) and digits.count(".") + digits.count(",") == 1
         for mark in ".,":
-            if is_proof and mark == (numeral.marks if len(numeral.marks) == 1 else digits[-4:-3]):
-                survey.proofs[mark] = survey.proofs.get(mark) or example()
-            elif not is_proof and mark in digits:
-                survey.doubtful[mark] = survey.doubtful.get(mark) or example()
+            if is_certain and mark == (numeral.marks if len(numeral.marks) == 1 else digits[-4:-3]):
+                survey.decimal_marks[mark] = survey.decimal_marks.get(mark) or example
+            elif not is_certain and mark in digits:
+                survey.doubtful_marks[mark] = survey.doubtful_marks.get(mark) or example
         if numeral.unit and numeral.unit not in survey.units and len(survey.units) < _UNITS_KEPT:
-            survey.units[numeral.unit] = example()
+            survey.units[numeral.unit] = example
         code = _CODE_IN_REGISTER if self._style is Style.REGISTER else _CODE
         if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
-            survey.code = example()
+            survey.code = example
         if self._style is Style.REGISTER and not numeral.unit and _VERSION.fullmatch(digits):
-            survey.version = survey.version or example()
+            survey.version = survey.version or example
 
     def _kind(self, subject: Subject, survey: _Survey) -> Kind:
         numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
@@ -379,21 +382,21 @@ class ValueReader:
     def _mark_of(self, survey: _Survey, marks_in_table: set[str]) -> str:
         """Returns the decimal mark of one subject, or adds a doubt."""
         advice = "add --decimal point or --decimal comma"
-        if len(survey.proofs) > 1:
-            (_, first), (line, second) = sorted(survey.proofs.values())
+        if len(survey.decimal_marks) > 1:
+            (_, first), (line, second) = sorted(survey.decimal_marks.values())
             sentence = f"{quoted(first)} and {quoted(second)} have different decimal marks"
             self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
             return "."
         marks = marks_in_table | ({"."} if self._table.separator == "," else set())
-        mark = next(iter(survey.proofs), None)
-        for each, (line, cell) in survey.doubtful.items():
+        mark = next(iter(survey.decimal_marks), None)
+        for each, (line, cell) in survey.doubtful_marks.items():
             # Only a subject's own numbers show that a mark separates thousands.
             is_decimal = mark is None and marks == {each} and cell.count(each) == 1
             is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
-            if not is_clear or (mark is None and len(survey.doubtful) > 1):
+            if not is_clear or (mark is None and len(survey.doubtful_marks) > 1):
                 sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
                 self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
-        return mark or next(iter(survey.doubtful), ".")
+        return mark or next(iter(survey.doubtful_marks), ".")
 
 
 def _has_exponent_code(text: str) -> bool:

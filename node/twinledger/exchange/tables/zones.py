@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Hashable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta, timezone, tzinfo
 from functools import lru_cache
@@ -9,10 +10,10 @@ from itertools import pairwise
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from twinledger.exchange.tables.dates import DAY_US, EPOCH, MICROSECOND, parse_offset
+from twinledger.exchange.tables.dates import EPOCH, MICROSECOND, parse_offset
 from twinledger.exchange.tables.table import quoted
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 
 _IN_HEADER: Final = re.compile(
     r"(?i)(?:(?<![a-z/])((?:utc|gmt)(?: ?[+-]\d\d?(?::?\d\d)?)?)|[(\[]([+-]\d\d:?\d\d))[)\]]?$"
@@ -35,11 +36,7 @@ class Zone:
         if name.upper() != "CET" and (offset_us := parse_offset(name)) is not None:
             self._zone = timezone(timedelta(microseconds=offset_us))
         else:
-            try:
-                self._zone = ZoneInfo(name)
-            except (ZoneInfoNotFoundError, ValueError, OSError):
-                detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
-                raise LedgerError(Code.BAD_REQUEST, detail) from None
+            self._zone = _named_zone(name)
         self._steady_offset = lru_cache(maxsize=4096)(self._offset_of_day)
 
     def offsets(self, clock_us: int) -> tuple[int, int]:
@@ -59,6 +56,15 @@ class Zone:
     def _offset_of_day(self, day: int) -> int | None:
         offsets = {*self.offsets(day * DAY_US), *self.offsets((day + 1) * DAY_US - 1)}
         return offsets.pop() if len(offsets) == 1 else None
+
+
+def _named_zone(name: str) -> ZoneInfo:
+    # "localtime" would give a saved mapping other times on another machine.
+    if name.rpartition("/")[2].lower() != "localtime":
+        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+            return ZoneInfo(name)
+    detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
+    raise LedgerError(Code.BAD_REQUEST, detail)
 
 
 def zone_in(header: str) -> str | None:

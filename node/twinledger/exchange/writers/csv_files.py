@@ -8,15 +8,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.exchange.archive.manifest import Omission, Source
-from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.cells import cell_text, may_be_formula
+from twinledger.exchange.tables.exported import ABOUT
 from twinledger.exchange.writers.tables import Cell, TableWriter, Value
 from twinledger.exchange.writers.writer import ExportedRelationship
 
-ABOUT: Final = "about.json"
 FOLDER_FILES: Final = frozenset({ABOUT, "twins.csv", "relationships.csv", "samples.csv"})
 
-_FORMULA: Final = re.compile(r"""(?:^|;)\s*[=+\-@"]|^'""")
-"""A spreadsheet that splits at semicolons begins a cell after each, whatever the quotes say."""
 _FOREIGN_LETTER: Final = re.compile(r"[^\W\d\x00-\x7f]")
 
 
@@ -67,7 +65,8 @@ class CsvFileWriter(CsvFolderWriter):
 def _text(cell: Cell) -> str:
     """Returns a cell as `cell_text` does, but with the letters of every language left legible."""
     if not isinstance(cell, Value):
-        return _as_json(cell) if _FORMULA.search(cell) else cell
+        would_change = cell.startswith(("'", '"')) or cell != cell.strip()
+        return _as_json(cell) if would_change or may_be_formula(cell) else cell
     value = cell.content
     if not isinstance(value, str):
         return cell_text(value, among_numbers=False)

@@ -1,19 +1,24 @@
 """Writes tables as the sheets of an xlsx file, row by row. Every text is stored as a text."""
 
 import json
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from twinledger.exchange.archive.manifest import Omission, Source
+from twinledger.exchange.tables.cells import LEFT_OUT, sheet_value
 from twinledger.exchange.writers.tables import Cell, TableWriter, Value
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.json_form import value_to_json
 
 ROWS_MAX: Final = 1_048_576
 CELL_LENGTH_MAX: Final = 32_767
 _INTEGER_MAX: Final = 10**15 - 1
 """A spreadsheet keeps 15 digits of a number that is edited, and shows no more of any."""
+_ALTERED: Final = re.compile(r'^[\s"]|\s\Z|[\0-\x08\x0b-\x1f\ufffe\uffff]|_x[0-9A-Fa-f]{4}_')
+"""Finds what does not come back from a sheet as it is, unless the text is written as JSON."""
 
 
 class _Exact(float):
@@ -59,7 +64,7 @@ class WorkbookWriter(TableWriter):
             if isinstance(cell, Value):
                 self._write_value(column, cell.content)
             elif cell:
-                self._write_text(column, cell)
+                self._write_text(column, _as_json(cell) if _ALTERED.search(cell) else cell)
         self._row += 1
 
     def _write_value(self, column: int, value: CanonicalValue) -> None:
@@ -73,12 +78,12 @@ class WorkbookWriter(TableWriter):
                 self._sheet.write_number(self._row, column, value)
             case float():
                 self._sheet.write_number(self._row, column, _Exact(value))
-            case str() if value:
+            case str() if _stands_for_itself(value):
                 self._write_text(column, value)
             case Timestamp() if value.in_calendar():
                 self._write_text(column, value.isoformat())
             case _:
-                self._write_text(column, json.dumps(value_to_json(value), ensure_ascii=False))
+                self._write_text(column, _as_json(value))
 
     def _write_text(self, column: int, text: str) -> None:
         if (length := len(text.encode("utf-16-le")) // 2) > CELL_LENGTH_MAX:
@@ -104,6 +109,20 @@ class WorkbookWriter(TableWriter):
             self._book.close()
         except FileCreateError as error:
             raise error.args[0] from None  # the OSError
+
+
+def _stands_for_itself(text: str) -> bool:
+    """Returns whether an import reads this text as itself, and not as a time or a list, say."""
+    try:
+        is_other = sheet_value(text) != text
+    except LedgerError:
+        return False
+    return bool(text) and not (is_other or _ALTERED.search(text) or LEFT_OUT.fullmatch(text))
+
+
+def _as_json(value: CanonicalValue) -> str:
+    text = json.dumps(value_to_json(value), ensure_ascii=False)
+    return re.sub(r"_(?=x[0-9A-Fa-f]{4}_)|[\ufffe\uffff]", lambda it: f"\\u{ord(it[0]):04x}", text)
 
 
 def _close_rows(sheet: Any) -> None:

@@ -96,8 +96,8 @@ def test_options_settle_what_the_file_does_not(tmp_path):
 def test_csv_needs_no_extra(tmp_path):
     (tmp_path / "a.csv").write_text(CLEAN, encoding="utf-8")
     program = (
-        "import sys, pathlib; from twinledger.cli.verify import parse_samples;"
-        "parse_samples('a', pathlib.Path('a.csv').read_bytes());"
+        "import sys, pathlib; from twinledger.cli.verify import SampleSource;"
+        "SampleSource('a', pathlib.Path('a.csv').read_bytes()).usual();"
         "print({'grpc', 'pyarrow', 'python_calamine', 'pydantic', 'rich'} & set(sys.modules))"
     )
     assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path) == b"set()\n"

@@ -78,3 +78,20 @@ def test_a_saved_mapping_finds_its_tags_from_any_folder(tmp_path, monkeypatch):
 def test_a_mistyped_option_is_refused_with_the_nearest_name():
     with refused(Code.BAD_REQUEST, "did you mean time_format?"):
         TableMapping.of({"timeformat": "s"})
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        *("Gesamtergebnis;3;", "Zwischensumme;3;kW", "Pump Total;3;", "Gesamt: 2;;"),
+        "Stand 01.06.2025, erstellt von M. Meier;;",
+    ],
+)
+def test_totals_and_footers_are_no_twins_wherever_they_stand(tmp_path, row):
+    text = f"Tag;kW;Type\nP1;1;Pump\n{row}\nMain Total;2;Meter\nAir handler 3;;\n"
+    reading = read(tmp_path, text, id="Tag")
+    assert ([*reading.twins], reading.refused_lines) == (["P1", "Main Total", "Air handler 3"], [3])
+    assert reading.notes[1:] == [
+        'line 2 is read as   P1   kW = 1   Type = "Pump"',
+        "line 5 is read as   Air handler 3",
+    ]

@@ -5,6 +5,7 @@ from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import openpyxl
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -12,6 +13,8 @@ import xlsxwriter
 
 from tests.support.exchange.tables import Reading, read_file
 from tests.support.ledger.refusals import refused
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables import parquet
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_arrow
 from twinledger.exchange.tables.sheets import sheet_rows
@@ -110,11 +113,13 @@ def test_parquet_gives_the_values_that_people_see(tmp_path):
         "nested": [[1], [2], [3]],
     }
     pq.write_table(pa.table(columns), tmp_path / "a.bin")
-    reading = read_file(tmp_path / "a.bin", twin="p")
+    reading = read_file(tmp_path / "a.bin", twin="p", text="state")
     assert (reading.values, reading.times[0]) == ([73.9, 1.1, "on", True, False], T1)
     assert (reading.gaps, reading.refused_lines) == (3, [3])
     assert any("left out: nested" in each for each in reading.notes)
-    in_memory = Reading.of(read_arrow(pa.table(columns), "a.bin", TableMapping(twin="p")))
+    in_memory = Reading.of(
+        read_arrow(pa.table(columns), "a.bin", TableMapping(twin="p", text=("state",)))
+    )
     assert in_memory == reading
 
 
@@ -131,3 +136,44 @@ def test_parquet_that_expands_hugely_is_refused(tmp_path):
     for name in ("rows", "texts"):
         with refused(Code.FILE_TOO_LARGE, "the limit"):
             read_file(tmp_path / name, id=1)
+
+
+def test_padded_codes_percentages_and_merged_cells_are_read_as_they_are_shown(tmp_path):
+    with xlsxwriter.Workbook(tmp_path / "a.xlsx") as book:
+        sheet = book.add_worksheet()
+        sheet.write_row(0, 0, ["Tag", "PLZ", "Load", "Room"])
+        for column, (form, cells) in enumerate(
+            [('"P-"0000', [71, 12345]), ("00000", [1067, 70173]), ("0%", [0.85, 0.5])]
+        ):
+            sheet.write_column(1, column, cells, book.add_format({"num_format": form}))
+        sheet.merge_range("D2:D3", "R1")
+    reading = read_file(tmp_path / "a.xlsx", id="Tag", relate="in=Room")
+    assert {key: each.reported for key, each in reading.twins.items()} == {
+        "P-0071": {"PLZ": "01067", "Load": 0.85},
+        "P-12345": {"PLZ": "70173", "Load": 0.5},
+    }
+    assert reading.relationships == [("P-0071", "in", "R1"), ("P-12345", "in", "R1")]
+    assert "a.xlsx: percentages are fractions, 85 % is 0.85: Load" in reading.notes
+
+
+def test_a_dataframe_with_levels_or_periods_stops():
+    levels = pd.DataFrame([[1]], [AT], pd.MultiIndex.from_tuples([("P1", "T")]))
+    periods = pd.Series([1], pd.period_range("2026-03", periods=1, freq="M"))
+    for source, words in ((levels, "stack()"), (periods, "to_timestamp")):
+        with refused(Code.FILE_AMBIGUOUS, words):
+            list(read_source(source, TableMapping(twin="p")))
+
+
+@pytest.mark.parametrize("encoding", ["DELTA_BYTE_ARRAY", "DELTA_LENGTH_BYTE_ARRAY"])
+def test_parquet_may_have_texts_in_a_delta_encoding(tmp_path, encoding):
+    table = pa.table({"time": [AT] * 3, "state": ["on", "off", "on"]})
+    options = {"use_dictionary": False, "column_encoding": {"state": encoding}}
+    pq.write_table(table, tmp_path / "a", row_group_size=2, **options)
+    assert read_file(tmp_path / "a", twin="p").values == ["on", "off", "on"]
+
+
+def test_values_of_a_fixed_size_are_measured_before_they_are_decoded(tmp_path, monkeypatch):
+    monkeypatch.setattr(parquet, "UNPACKED_BYTES_ALLOWED", 2**20)
+    pq.write_table(pa.table({"a": pa.array([bytes(999)] * 5_000, pa.binary(999))}), tmp_path / "a")
+    with refused(Code.FILE_TOO_LARGE, "4,995,000 bytes"):
+        read_file(tmp_path / "a", twin="p")

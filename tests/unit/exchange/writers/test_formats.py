@@ -11,6 +11,7 @@ from typing import Any
 import openpyxl
 import pytest
 
+from tests.support.exchange.tables import Reading
 from tests.support.ledger.refusals import refused
 from tests.support.twins.dtdl import content, interface, obj, prop
 from twinledger.dtdl.parser import parse
@@ -18,6 +19,8 @@ from twinledger.exchange import packages
 from twinledger.exchange.archive.manifest import Omission, Source
 from twinledger.exchange.archive.reading import is_archive, read_archive
 from twinledger.exchange.records import ModelDocument, SampleRun, TwinEntry
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.writers import archive, tables, workbook
 from twinledger.exchange.writers.destination import Destination
 from twinledger.exchange.writers.writer import (
@@ -283,3 +286,38 @@ def test_a_full_disk_leaves_nothing(tmp_path: Path, name: str) -> None:
 def test_an_unclear_name_asks_for_the_format(tmp_path: Path) -> None:
     with refused(Code.BAD_REQUEST, "or add --format"):
         export(tmp_path / "site.json")
+
+
+@pytest.mark.parametrize("format_name", ["xlsx", "csv"])
+def test_exported_tables_come_back_whole_with_the_same_values(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, format_name: str
+) -> None:
+    monkeypatch.setattr(workbook, "ROWS_MAX", 20)
+    texts = ["13", "off", "null", str(2**60), "[1]", '""', " a ", "2026-03-01T00:00:00Z", "N/A"]
+    texts += ["[left out: 5 characters]", "a\r_x0041_\0", "#DIV/0!", "1.10", "\uff1d1+1", "9" * 19]
+    values = [2**60, Timestamp(MARCH + 1), 0.1 + 0.2, *VALUES, *texts]
+    reported = {f"p{number:02}": value for number, value in enumerate(values)}
+    names = ["=A1+B2", "a, b", '"q"', "null", "0071", "\uff1d1"]
+    twins = [twin(escape_twin_id(each), reported, desired={"z": ""}) for each in names]
+    links = [(each.id, "feeds", each.id) for each in twins]
+    export(path := tmp_path / "t", twins, links, [hour(values)], format_name=format_name)
+    reading = Reading.of(read_source(path, TableMapping()))
+    if format_name == "xlsx":
+        values = [int(it) if repr(it) in ("5.0", "-0.0") else it for it in values]
+    else:
+        assert rows(path / "twins.csv")[-1][0] == '"\uff1d1"'
+    assert ([*reading.twins], reading.refusals) == (names, [])
+    assert repr([*reading.twins["null"].reported.values()]) == repr(reading.values) == repr(values)
+    assert reading.twins["null"].desired == {"z": ""}
+    assert reading.relationships == [(each, "feeds", each) for each in names]
+    assert reading.times[1] == "2026-03-01T00:00:20.000001Z"
+    assert reading.losses["models, as the export says (this format has no place for them)"] == 2
+    assert len(reading.losses) == 2  # the other one is the owners
+
+
+def test_a_value_that_no_cell_held_comes_back_as_a_loss(tmp_path: Path) -> None:
+    export(path := tmp_path / "a.xlsx", [twin("a", {"b": "x" * 40_000})], hours=[hour([1])])
+    reading = Reading.of(read_source(path, TableMapping(sheet="twins")))
+    assert (reading.twins["a"].reported, reading.series) == ({}, {})
+    assert reading.losses["values of more than 32,767 characters, which the export left out"] == 1
+    assert sum("32,767" in each for each in reading.losses) == 1

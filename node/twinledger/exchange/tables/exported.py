@@ -1,0 +1,238 @@
+"""Reads the tables that an export wrote. Each cell has one meaning, so nothing is asked."""
+
+import json
+import re
+import zipfile
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from itertools import chain
+from pathlib import Path
+from typing import Any, Final
+
+from twinledger.exchange.packages import open_zip
+from twinledger.exchange.records import (
+    Gaps,
+    Loss,
+    Note,
+    Position,
+    Record,
+    RelationshipEntry,
+    SampleRun,
+    TwinEntry,
+)
+from twinledger.exchange.tables.cells import (
+    BOOLEANS,
+    LEFT_OUT,
+    Kind,
+    json_value,
+    kind_of,
+    name_in,
+    sheet_value,
+)
+from twinledger.exchange.tables.delimited import open_delimited
+from twinledger.exchange.tables.header import EXPORTED_COLUMNS, is_exported_register
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.registers import INCOMPLETE, NO_ID
+from twinledger.exchange.tables.samples import NO_NAME
+from twinledger.exchange.tables.sheets import Workbook
+from twinledger.exchange.tables.table import (
+    Block,
+    Doubts,
+    Table,
+    argument,
+    listed,
+    quoted,
+    unused_cells,
+)
+from twinledger.exchange.tables.times import TimeReader, Times
+from twinledger.exchange.tables.values import BAD_JSON
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+
+ABOUT: Final = "about.json"
+_TABLES: Final = ("twins", "relationships", "samples")
+_SHEET: Final = re.compile(r"(twins|relationships|samples)( \d+)?")
+_DESCRIPTION_BYTES_MAX: Final = 2**20
+_LOSSES_MAX: Final = 100
+_CSV: Final = TableMapping(separator=",", header_row=1)
+_TOO_LONG: Final = Loss("values of more than 32,767 characters, which the export left out")
+_READ_FROM_CELLS: Final = re.compile(r"number formats of integers|values of more than 32,767")
+"""What an export lists as left out, although it comes back or is counted in the cells."""
+
+
+def read_exported(path: Path, name: str, sheet: str | None = None) -> Iterator[Record] | None:
+    """Returns the records of an exported xlsx file or CSV folder; None for anything else.
+
+    With `sheet`, only that sheet is read.
+
+    Raises:
+        LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE or FILE_AMBIGUOUS, also while they are read.
+    """
+    with errors_naming(Path(name), Code.FILE_UNREADABLE):
+        return _read_folder(path, name) if path.is_dir() else _read_workbook(path, name, sheet)
+
+
+def _read_folder(path: Path, name: str) -> Iterator[Record] | None:
+    if not ((path / ABOUT).is_file() and (path / "twins.csv").is_file()):
+        return None
+    with (path / ABOUT).open("rb") as file:
+        raw = file.read(_DESCRIPTION_BYTES_MAX)
+    try:
+        about = json.loads(raw)
+        left_out = [(it["what"], it["number"], it["why"]) for it in about["left_out"]]
+        origin = _origin(name, about["chain_id"], about["height"], left_out)
+    except (ValueError, LookupError, TypeError, RecursionError):
+        return None
+
+    def tables() -> Iterator[Table]:
+        for file in (path / f"{each}.csv" for each in _TABLES):
+            with errors_naming(file, Code.FILE_UNREADABLE):
+                if not file.is_file():
+                    continue
+                table = open_delimited(file, str(Path(name, file.name)), _CSV)
+            yield table
+
+    return chain(origin, chain.from_iterable(map(_records, tables())))
+
+
+def _read_workbook(path: Path, name: str, sheet: str | None) -> Iterator[Record] | None:
+    if not zipfile.is_zipfile(path) or not _has_exported_sheets(path, name):
+        return None
+    book = Workbook(path, name)
+    sheets = [each for each in book.sheets if _SHEET.fullmatch(each) and sheet in (None, each)]
+    rows = [cells[:3] for _, cells in book.rows("about")] if "about" in book.sheets else []
+    if not sheets or rows[:1] != [["item", "value", "remark"]]:
+        return None
+    items = {item: value for item, value, _ in rows}
+    left_out = [
+        (str(item).removeprefix("left out: "), number, why)
+        for item, number, why in rows
+        if str(item).startswith("left out: ")
+    ]
+    origin = _origin(name, items.get("chain_id"), items.get("height"), left_out)
+    origin.append(Note(f"{name}: a sheet keeps 2.0 as 2; CSV and archives keep the difference"))
+    if others := [each for each in book.sheets if each not in (*sheets, "about")]:
+        origin.append(Note(f"{name}: sheets left out: {listed(map(argument, others))}"))
+    return chain(origin, chain.from_iterable(_records(book.table(each)) for each in sheets))
+
+
+def _has_exported_sheets(path: Path, name: str) -> bool:
+    """Looks at the names of the sheets, which is much quicker than a scan of their cells."""
+    with open_zip(path, name) as package:
+        if "xl/workbook.xml" not in package.namelist():
+            return False
+        with package.open("xl/workbook.xml") as stream:
+            text = stream.read(_DESCRIPTION_BYTES_MAX)
+    return all(b'name="%s"' % each in text for each in (b"twins", b"relationships", b"about"))
+
+
+def _origin(
+    name: str, chain_id: object, height: object, left_out: Sequence[tuple[Any, Any, Any]]
+) -> list[Record]:
+    state = printable(f"chain {chain_id} at height {height}", 120)
+    losses = [
+        Loss(printable(f"{what}, as the export says ({why})", 300), number)
+        for what, number, why in left_out[:_LOSSES_MAX]
+        if type(number) is int and number > 0 and not _READ_FROM_CELLS.match(str(what))
+    ]
+    return [Note(f"{name}: tables of {state}; authors and proofs stay there"), *losses]
+
+
+def _records(table: Table) -> Iterator[Record]:
+    if is_exported_register(table.header):
+        return exported_twins(table)
+    if tuple(table.header) == ("source", "name", "target"):
+        return _relationships(table)
+    if tuple(table.header) == ("time", "twin", "series", "value"):
+        return _samples(table)
+    detail = f"{table.name} no longer has the header that the export wrote; import it on its own"
+    raise LedgerError(Code.FILE_UNREADABLE, detail)
+
+
+def exported_twins(table: Table) -> Iterator[Record]:
+    """Yields the twins of a table that an export wrote."""
+    paths = table.header[len(EXPORTED_COLUMNS) :]
+    for block in table.blocks():
+        yield from table.misfits(block)
+        yield from unused_cells(table, block, [EXPORTED_COLUMNS.index("owner")])
+        for row in map(block.row, range(len(block.lines))):
+            twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
+            if not twin:
+                yield table.refusal(row, NO_ID)
+                continue
+            sections: dict[str, dict[str, Any]] = {"reported": {}, "desired": {}}
+            try:
+                for path, cell in zip(paths, row[1][len(EXPORTED_COLUMNS) :], strict=True):
+                    section, _, rest = path.partition("/")
+                    key = (section, rest) if rest and section in sections else ("reported", path)
+                    if _is_left_out(cell):
+                        yield _TOO_LONG
+                    elif cell != "":
+                        sections[key[0]][key[1]] = _value(cell, table)
+            except LedgerError as error:
+                yield table.refusal(row, BAD_JSON, error.detail)
+                continue
+            position = Position(table.name, row[0])
+            is_retired = BOOLEANS.get(retired.lower(), False)
+            reported, desired = sections.values()
+            yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
+    yield Note(f"{table.name}: an export's table of twins")
+
+
+def _is_left_out(cell: object) -> bool:
+    return isinstance(cell, str) and bool(LEFT_OUT.fullmatch(cell))
+
+
+def _value(cell: Any, table: Table) -> Any:
+    if not isinstance(cell, str):
+        return cell
+    if not table.separator:
+        return sheet_value(cell)
+    return json_value(cell) if cell == "null" or kind_of(cell) is not Kind.WORD else cell
+
+
+def _relationships(table: Table) -> Iterator[Record]:
+    for block in table.blocks():
+        yield from table.misfits(block)
+        for row in map(block.row, range(len(block.lines))):
+            if all(names := [*map(name_in, row[1])]):
+                yield RelationshipEntry(Position(table.name, row[0]), *names)
+            else:
+                yield table.refusal(row, INCOMPLETE)
+
+
+def _samples(table: Table) -> Iterator[Record]:
+    doubts = Doubts(table.name)
+    reader = TimeReader(table, [0], TableMapping(), doubts, lambda block: block.lines)
+    for block in table.blocks():
+        times = reader.read(block)
+        doubts.stop_if_any()
+        yield from table.misfits(block)
+        yield from _runs(table, block, times)
+
+
+def _runs(table: Table, block: Block, times: Times) -> Iterator[Record]:
+    runs: dict[tuple[str, str], SampleRun] = {}
+    name_of = lru_cache(maxsize=None, typed=True)(name_in)
+    for index, (_, twin, series, cell) in enumerate(zip(*block.columns, strict=True)):
+        key = name_of(twin), name_of(series)
+        if index in times.faults:
+            cause, text = times.faults[index]
+            yield table.refusal(block.row(index), cause, quoted(text))
+        elif not all(key):
+            yield table.refusal(block.row(index), NO_NAME)
+        elif cell == "" or _is_left_out(cell):
+            yield Gaps(1) if cell == "" else _TOO_LONG
+        else:
+            try:
+                value = _value(cell, table)
+            except LedgerError as error:
+                yield table.refusal(block.row(index), BAD_JSON, error.detail)
+                continue
+            if key not in runs:
+                runs[key] = SampleRun(table.name, *key, [], [], [], is_from_ledger=True)
+            runs[key].times_us.append(times.times_us[index])
+            runs[key].values.append(value)
+            runs[key].lines.append(block.lines[index])
+    yield from runs.values()

@@ -1,0 +1,113 @@
+"""Tables whose columns could be misunderstood stop, and the options they name give right values."""
+
+import pytest
+
+from tests.support.exchange.tables import read
+from tests.support.ledger.refusals import refused
+from twinledger.exchange.tables import delimited
+from twinledger.ledger.errors import Code
+
+T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"
+
+
+@pytest.mark.parametrize(
+    ("header", "names"),
+    [
+        ("Zeit,Messstelle,Messwert", ("a", "b")),
+        ("time,what,reading", ("a", "a")),
+        ("time,Sensor ID,reading", ("1", "2")),
+    ],
+)
+@pytest.mark.parametrize("options", [{}, {"value_column": 3}])
+def test_a_column_that_may_name_what_is_measured_stops(tmp_path, header, names, options):
+    text = f"{header}\n{T1},{names[0]},1\n{T2},{names[1]},2\n"
+    with refused(Code.FILE_AMBIGUOUS, "may say what each row measures: add --series-column"):
+        read(tmp_path, text, twin="p", **options)
+    reading = read(tmp_path, text, twin="p", series_column=2)
+    assert ([*reading.series], reading.values) == ([f"p {it}" for it in sorted({*names})], [1, 2])
+
+
+def test_a_column_of_states_is_a_series_once_an_option_says_so(tmp_path):
+    text = f"time,temp,state\n{T1},1,on\n{T2},2,off\n"
+    with refused(Code.FILE_AMBIGUOUS, "add --text state"):
+        read(tmp_path, text, twin="p")
+    assert read(tmp_path, text, twin="p", text="state").values == [1, 2, "on", "off"]
+    assert read(tmp_path, text, twin="p", ignore="state").values == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("header", "good", "bad"),
+    [
+        ("tag,value,Status", "0", "8"),
+        ("tag,value,Questionable", "False", "True"),
+        ("twin,Wert,Qualität", "192", "0"),
+        ("twin,Wert,Validity", "1", "0"),
+        ("twin,Wert,Befund", "Gut", "Schlecht"),
+        ("tag,value,x", "Good", "Bad_Timeout"),
+    ],
+)
+def test_a_quality_is_recognized_by_its_name_or_its_cells(tmp_path, header, good, bad):
+    text, name = f"time,{header}\n{T1},a,4,{good}\n{T2},a,0,{bad}\n", header.split(",")[-1]
+    options = {"twin": "p"} if header.startswith("tag") else {}
+    with refused(Code.FILE_AMBIGUOUS, "--good VALUE"):
+        read(tmp_path, text, **options)
+    reading = read(tmp_path, text, quality=name, good=good, **options)
+    assert (reading.values, reading.gaps) == ([4], 1)
+
+
+def test_verdicts_alone_are_a_series(tmp_path):
+    assert read(tmp_path, f"time,a\n{T1},Good\n{T2},Bad\n", twin="p").values == ["Good", "Bad"]
+
+
+def test_values_beside_their_own_times_do_not_get_those_of_others(tmp_path):
+    text = f"Time A,Temp,Time B,Pressure\n{T1},20,{T2},5\n"
+    for options in ({}, {"time": 1}, {"time": 3}):
+        with refused(Code.FILE_AMBIGUOUS, "--column COL"):
+            read(tmp_path, text, twin="p", **options)
+    assert read(tmp_path, text, twin="p", time=3, column=4).series == {"p Pressure": [(T2, 5)]}
+
+
+def meter(folder, clocks, **options):
+    rows = "".join(f"{each[:2]}.06.2025;{each[3:]};1\n" for each in clocks)
+    reading = read(folder, f"Datum;bis;kWh\n{rows}", twin="p", zone="UTC", **options)
+    return [f"{each[8:10]} {each[11:16]}" for each in reading.times]
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["oldest first", "newest first"])
+def test_a_midnight_that_ends_its_day_is_never_a_day_early(tmp_path, monkeypatch, step):
+    monkeypatch.setattr(delimited, "_BLOCK_CHARACTERS", 1)
+    clocks = ["13 23:30", "13 23:45", "13 00:00", "14 00:15", "14 00:30"][::step]
+    right = [each.replace("13 00", "14 00") for each in clocks]
+    with refused(Code.FILE_AMBIGUOUS, "add --time Datum --time bis=end"):
+        meter(tmp_path, clocks)
+    assert meter(tmp_path, clocks, time=["Datum", "bis=end"]) == right
+    assert meter(tmp_path, clocks, time=["Datum", "bis=start"]) == clocks
+    assert meter(tmp_path, right) == right
+
+
+def test_a_total_below_dates_and_clocks_is_refused_alone(tmp_path):
+    text = "Datum;Uhrzeit;kWh\n13.06.2025;23:45;1,5\n13.06.2025;24:00;2,5\nSumme;;4,0\n"
+    reading = read(tmp_path, text, twin="p", zone="UTC")
+    assert reading.times == ["2025-06-13T23:45:00Z", "2025-06-14T00:00:00Z"]
+    assert reading.refused_lines == [4]
+
+
+@pytest.mark.parametrize("text", [f"#,time,a\n7,{T1},1\n", f"time,RECORD,a\n{T1},7,1\n"])
+def test_a_loggers_row_numbers_are_no_series(tmp_path, text):
+    assert read(tmp_path, text, twin="p").series == {"p a": [(T1, 1)]}
+
+
+def test_a_time_format_does_not_make_tags_times(tmp_path):
+    text, options = (
+        "tagpath,{},value\nLine1/v,1772355000000,4\n",
+        {"twin": "p", "time_format": "ms"},
+    )
+    reading = read(tmp_path, text.format("t_stamp"), series_column=1, **options)
+    assert reading.series == {"p Line1/v": [(T1, 4)]}
+    with refused(Code.FILE_AMBIGUOUS, "there is no time column"):
+        read(tmp_path, text.format("when"), **options)
+
+
+def test_the_zone_of_the_machine_is_refused(tmp_path):
+    with refused(Code.BAD_REQUEST, "--zone takes"):
+        read(tmp_path, "time,a\n2026-03-01 08:00,1\n", twin="p", zone="localtime")
