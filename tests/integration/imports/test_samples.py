@@ -138,6 +138,7 @@ def test_a_model_gives_cells_their_types_and_refuses_what_it_lacks(file, ledger)
     ledger.models.add(interface(*parts, model_id="dtmi:utility:Typed;1"))
     header, first, second = table(["71,1,5.0,busy,1", "72,0,5.5,idle,1"], series="code,on,count")
     options = {"twin": "typed", "model": "dtmi:utility:Typed;1", "skip_refused": True}
+    options["text"] = "state"
     name = file(f"{header},state,other", first, second)
     plan = ledger.imports.plan(name, **options)
     assert [(each.count, each.cause.split(", ")[1][:16]) for each in plan.refusals] == [

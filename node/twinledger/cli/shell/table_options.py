@@ -17,7 +17,7 @@ _HELP: Final = {
     "separator": ("CHAR", "What separates the cells, such as ';' or tab."),
     "decimal": ("CHAR", "The decimal mark: point or comma."),
     "header_row": ("N", "The line of the header, or 0 if there is none."),
-    "time": ("COL", "The column of times. Give it twice for a date and a time of day."),
+    "time": ("COL", "The times. Twice for date and time of day; COL=end if 00:00 ends a day."),
     "time_format": ("FORMAT", "s, ms, us, ns, excel, dmy, mdy, or a pattern like %Y%m%d."),
     "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin, UTC or +01:00."),
     "twin": ("NAME", "The twin of all samples."),
