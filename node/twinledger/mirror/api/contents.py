@@ -38,10 +38,14 @@ _RANGE: Final = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 ContentPath = Annotated[
     str,
-    Path(
-        description="`reported/PATH`, `desired/PATH` or `file/NAME`.", examples=["reported/price"]
+    escaping(
+        escape_path,
+        "path",
+        Path(
+            description="`reported/PATH`, `desired/PATH` or `file/NAME`.",
+            examples=["reported/price"],
+        ),
     ),
-    escaping(escape_path),
 ]
 Version = Annotated[
     int | None, Query(description="The twin's version that put it; by default the newest.")
@@ -78,8 +82,9 @@ async def get_file(
     twin: TwinId,
     name: Annotated[
         str,
-        Path(description="Its name in the twin.", examples=["manual.pdf"]),
-        escaping(escape_path),
+        escaping(
+            escape_path, "name", Path(description="Its name in the twin.", examples=["manual.pdf"])
+        ),
     ],
     version: Version = None,
 ) -> Response:

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from inspect import Parameter, Signature
 from typing import Annotated, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
-from pydantic import AfterValidator
 
 from twinledger.client.typed_times import block_time
 from twinledger.ledger.errors import Code, LedgerError
@@ -174,9 +174,10 @@ FILTERS: Final = {
         ),
         _filter("owner", "Only twins of this member.", {"type": "string"}),
         _filter("id", "Only twins whose id or own name contains this text.", {"type": "string"}),
+        _filter(filters.NAME, "Only twins whose own name contains this text.", {"type": "string"}),
         _filter(
             filters.SEARCH,
-            "Only twins with this text in their id or in a property.",
+            "Only twins with this text in their own name or in a property.",
             {"type": "string"},
         ),
         _filter("retired", "Only retired twins, or only others.", {"type": "boolean"}),
@@ -195,25 +196,29 @@ FILTERS: Final = {
 }
 
 
-def escaping(escape: Callable[[str], str]) -> AfterValidator:
-    """Returns the mark of a parameter that takes own names; the route gets the ledger's form."""
+def escaping(escape: Callable[[str], str], name: str, parameter: Any, kind: object = str) -> Any:
+    """Returns the dependency on a parameter that takes own names; it gives the ledger's form.
 
-    def convert(given: str | list[str] | None) -> object:
+    `parameter` is the `Path` or `Query`, with its default, and `kind` is its type.
+    """
+
+    async def convert(**arguments: str | list[str] | None) -> object:
+        given = arguments[name]
         return [*map(escape, given)] if isinstance(given, list) else given and escape(given)
 
-    return AfterValidator(convert)
+    declared = Parameter(name, Parameter.KEYWORD_ONLY, default=parameter, annotation=kind)
+    convert.__signature__ = Signature([declared])  # type: ignore[attr-defined]
+    return Depends(convert)
 
 
-TwinId = Annotated[
-    str,
-    Path(description="The twin's id or own name, with `/` as `%2F`.", examples=["pump-7"]),
-    escaping(escape_twin_id),
-]
-ValuePath = Annotated[
-    str,
-    Path(description="The path of a property, or the name of a series.", examples=["flow"]),
-    escaping(escape_path),
-]
+_TWIN: Final = Path(
+    description="The twin's id or own name, with `/` as `%2F`.", examples=["pump-7"]
+)
+_PATH: Final = Path(
+    description="The path of a property, or the name of a series.", examples=["flow"]
+)
+TwinId = Annotated[str, escaping(escape_twin_id, "twin", _TWIN)]
+ValuePath = Annotated[str, escaping(escape_path, "path", _PATH)]
 At = Annotated[
     str | None,
     Query(description="Read the ledger as it was at a height (a bare number) or a block time."),

@@ -105,11 +105,20 @@ async def stream_updates(
     asker: Asker,
     twin: Annotated[
         list[str] | None,
-        Query(description="Only this twin; it may be given 100 times."),
-        escaping(watched_id),
+        escaping(
+            watched_id,
+            "twin",
+            Query(None, description="Only this twin; it may be given 100 times."),
+            list[str] | None,
+        ),
     ] = None,
     prefix: Annotated[
-        str, Query(description="Only twins whose names begin with this."), escaping(escape_prefix)
+        str,
+        escaping(
+            escape_prefix,
+            "prefix",
+            Query("", description="Only twins whose names begin with this."),
+        ),
     ] = "",
     after: Annotated[
         str | None,

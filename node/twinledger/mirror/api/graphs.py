@@ -36,16 +36,34 @@ async def ask_graph(
     question: Annotated[Question, Path(description=_QUESTIONS)],
     twin: Annotated[
         str | None,
-        Query(description="The twin. `network` and `cycles` need none.", examples=["pump-7"]),
-        escaping(escape_twin_id),
+        escaping(
+            escape_twin_id,
+            "twin",
+            Query(
+                None, description="The twin. `network` and `cycles` need none.", examples=["pump-7"]
+            ),
+            str | None,
+        ),
     ] = None,
     target: Annotated[
-        str | None, Query(description="The twin at which a path ends."), escaping(escape_twin_id)
+        str | None,
+        escaping(
+            escape_twin_id,
+            "target",
+            Query(None, description="The twin at which a path ends."),
+            str | None,
+        ),
     ] = None,
     name: Annotated[
         list[str] | None,
-        Query(max_length=NAMES_MAX, description="Follow only relationships of this name."),
-        escaping(escape_relationship),
+        escaping(
+            escape_relationship,
+            "name",
+            Query(
+                None, max_length=NAMES_MAX, description="Follow only relationships of this name."
+            ),
+            list[str] | None,
+        ),
     ] = None,
     steps: Annotated[
         int, Query(ge=1, le=STEPS_MAX, description="The most relationships in a row.")

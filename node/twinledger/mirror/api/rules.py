@@ -36,7 +36,10 @@ _BODY: Final = {
     }
 }
 
-_Twin = Annotated[str | None, Query(description="Only this twin."), escaping(escape_twin_id)]
+_Twin = Annotated[
+    str | None,
+    escaping(escape_twin_id, "twin", Query(None, description="Only this twin."), str | None),
+]
 
 
 @router.get("/rules", **describe(Page[RuleSummary]))

@@ -205,7 +205,10 @@ async def get_totals(
     options: ProofOptions,
     twin: TwinId,
     series: Annotated[
-        str, Path(description="The name of a series.", examples=["flow"]), escaping(escape_path)
+        str,
+        escaping(
+            escape_path, "series", Path(description="The name of a series.", examples=["flow"])
+        ),
     ],
     start: Annotated[
         str,

@@ -44,13 +44,15 @@ def test_a_route_takes_a_slash_in_a_name_and_its_proof_has_both_forms(rig: Rig):
     assert rig.get("/twins/AHU%201%2F2/values/room/Raum Nr")["value"] == 7
 
 
-def test_a_search_sees_names_and_not_their_escapes(rig: Rig):
+def test_a_search_sees_names_and_only_id_sees_their_escapes(rig: Rig):
     def names(**filters: object) -> list[str]:
         return [each["name"] for each in rig.get("/twins", **filters)["items"]]
 
-    assert names(id=["AHU", "2"]) == [AHU]
+    assert names(**{"id:name": ["AHU", "2"]}) == [AHU]
+    assert names(id=["AHU", "201"]) == names(id="U 1") == [AHU]
     assert names(id="KÜHL") == names(**{"Motor current.gt": 5}) == ["=Kühler+M1"]
-    assert rig.refusal("/twins", **{"flow[gt]": 5}) == (400, "BAD_FILTER")
+    for foreign in ("flow[gt]", "filter[flow]"):
+        assert rig.refusal("/twins", **{foreign: 5}) == (400, "BAD_FILTER")
 
 
 def test_a_name_stays_text_in_a_spreadsheet(rig: Rig):

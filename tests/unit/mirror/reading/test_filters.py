@@ -49,7 +49,7 @@ def test_a_search_means_what_the_same_parameters_mean():
         ("level.lt", "2"),
     ]
     conditions, words = parse(pairs).conditions, ("pump", "hall 2")
-    expected = Filter("a b", "city", False, ("7",), conditions, subtypes=True, words=words)
+    expected = Filter("a b", "city", False, (), conditions, True, words, name_parts=("7",))
     assert parse_search(f'{search} 7 "hall 2"') == expected
 
 

@@ -88,7 +88,10 @@ class World:
             and all(
                 getattr(where, n) in (None, getattr(twin, n)) for n in ("model", "owner", "retired")
             )
-            and all(part.lower() in twin.twin_id.lower() for part in where.id_parts + where.words)
+            and all(
+                part.lower() in twin.twin_id.lower()
+                for part in where.id_parts + where.name_parts + where.words
+            )
             and all(
                 _passes(self.part(reader, height, twin.twin_id, c.path), c)
                 for c in where.conditions

@@ -61,7 +61,7 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
     page = twins.page(view, where, limit=_LISTED_MAX)
     listed = {each.id: each for each in page.items}
     if page.next and where.words:  # a twin must not be lost among those that mention it
-        by_id = replace(where, id_parts=where.id_parts + where.words, words=())
+        by_id = replace(where, name_parts=where.name_parts + where.words, words=())
         listed = {each.id: each for each in twins.following(view, by_id, "", _LISTED_MAX)} | listed
     kinds = vocabulary.kinds(view, (each.model for each in listed.values()))
     hits += [

@@ -39,6 +39,8 @@ _TERM: Final = re.compile(
 _LISTED: Final = re.compile(r'( *"(?:[^"\\]|\\.)*" *|[^,]*),')
 _DIGITS: Final = re.compile(r"[0-9]+")
 _SHORT_WORD: Final = re.compile(r"[!-~]{1,2}")
+NAME: Final = "id:name"
+"""The parameter for a part of an own name. Unlike `id`, it finds no "2" in an escaped space."""
 SEARCH: Final = "*.contains"
 """The parameter for a word of a search. No path in a filter has a star."""
 
@@ -67,8 +69,10 @@ class Operator(StrEnum):
 
 _FOREIGN_OPERATORS: Final = ("ge", "le", "neq", "like")
 """Spellings of other interfaces, which would otherwise be read as the end of a path."""
-_FOREIGN_SYNTAX: Final = re.compile(r"[<>=!~*]|^\$|\[\$?(?:[gl]te?|[gl]e|eq|ne|in|like)\]$")
-"""Such as ``flow>5``, ``$top`` or ``flow[gt]``, which as an own name would match no twin."""
+_FOREIGN_SYNTAX: Final = re.compile(
+    r"[<>=!~*]|^\$|\[\$?(?:[gl]te?|[gl]e|eq|ne|in|like)\]$|^(?:filters?|where|page|fields|sort)\["
+)
+"""Such as ``flow>5``, ``$top``, ``flow[gt]`` or ``filter[flow]``, which would match no twin."""
 _SIGNS: Final = {"=": "", "!=": ".ne", ">": ".gt", ">=": ".gte", "<": ".lt", "<=": ".lte"} | {
     "~": ".contains"
 }
@@ -94,9 +98,10 @@ class Filter:
     """The twins that meet all of some requirements. Make it with `parse` or `parse_search`.
 
     Attributes:
-        id_parts: Texts that the id contains, in any case.
+        id_parts: Texts that the id or the own name contains, in any case.
         subtypes: Whether `model` includes its subtypes and later versions, and may be a short name.
-        words: Texts that the id or a property contains, in any case.
+        words: Texts that the own name or a property contains, in any case.
+        name_parts: Texts that the own name contains, in any case.
     """
 
     model: str | None = None
@@ -106,6 +111,7 @@ class Filter:
     conditions: tuple[Condition, ...] = ()
     subtypes: bool = False
     words: tuple[str, ...] = ()
+    name_parts: tuple[str, ...] = ()
 
 
 EVERY_TWIN: Final = Filter()
@@ -136,11 +142,14 @@ def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
             result = replace(result, subtypes=_truth(name, text))
         elif name == SEARCH:
             result = replace(result, words=(*result.words, _storable(name, text)))
+        elif name == NAME:
+            result = replace(result, name_parts=(*result.name_parts, _storable(name, text)))
         elif name in _FIELDS:
             result = _with_field(result, name, _storable(name, text))
         else:
             result = replace(result, conditions=(*result.conditions, _condition(name, text)))
-        if len(result.conditions) + len(result.id_parts) + len(result.words) > CONDITIONS_MAX:
+        texts = (*result.id_parts, *result.name_parts, *result.words)
+        if len(result.conditions) + len(texts) > CONDITIONS_MAX:
             raise LedgerError(Code.BAD_FILTER, f"it has more than {CONDITIONS_MAX} conditions")
     return result
 
@@ -148,7 +157,7 @@ def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
 def search_terms(text: str) -> list[tuple[str, str]]:
     """Returns the pairs of a search such as ``pump flow>5 status="on hold"``, for `parse`.
 
-    A bare word is a part of the id or, unless it is very short, of a text. ``~`` stands for
+    A bare word is a part of the name or, unless it is very short, of a text. ``~`` stands for
     `contains`. A path with spaces goes in double quotes. Raises BAD_FILTER.
     """
     if len(text) > _TEXT_LENGTH_MAX:
@@ -156,7 +165,7 @@ def search_terms(text: str) -> list[tuple[str, str]]:
     pairs = []
     for term in _TERM.finditer(text):
         if word := term["word"] or term["phrase"]:
-            pairs.append(("id" if _SHORT_WORD.fullmatch(word) else SEARCH, word))
+            pairs.append((NAME if _SHORT_WORD.fullmatch(word) else SEARCH, word))
         elif term["name"] in _FIELDS and term["sign"] == "=" and term["value"].startswith('"'):
             pairs.append((term["name"], _operand(term["name"], term["value"]).text))
         else:

@@ -34,6 +34,11 @@ def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
     return or_(is_in_name(view, twin_id, word), in_value)
 
 
+def is_in_id(view: View, twin_id: Sql, word: str) -> Sql:
+    """Returns the condition that a twin's id or its own name contains a word, in any case."""
+    return or_(twin_id.icontains(word, autoescape=True), is_in_name(view, twin_id, word))
+
+
 def is_in_name(view: View, twin_id: Sql, word: str) -> Sql:
     """Returns the condition that a twin's own name contains a word, in any case.
 
@@ -57,9 +62,9 @@ def _escaped_twins(view: View, word: str) -> tuple[list[str], list[str]]:
     )
     named, others = list[str](), list[str]()
     for (each,) in view.rows(query):
-        is_in_id = folded in each.lower()
-        if is_in_id != (folded in twin_name(each).lower()):
-            (others if is_in_id else named).append(each)
+        is_found = folded in each.lower()
+        if is_found != (folded in twin_name(each).lower()):
+            (others if is_found else named).append(each)
     return named, others
 
 

@@ -146,7 +146,8 @@ class Selection:
             return or_(*(part.includes(twin_id) for part in self.parts))
         if self.changed and self.predicates:
             return twin_id.in_(typed_lookups.listed_ids(view, self._past_ids))
-        tests = [search_words.is_in_name(view, twin_id, part) for part in self.where.id_parts]
+        tests = [search_words.is_in_id(view, twin_id, part) for part in self.where.id_parts]
+        tests += [search_words.is_in_name(view, twin_id, part) for part in self.where.name_parts]
         tests += [moment.field(twin_id, name).in_(wanted) for name, wanted in self._fields()]
         if self.excluded:
             tests.append(moment.field(twin_id, "model").not_in(sorted(self.excluded)))
