@@ -29,7 +29,7 @@ from twinledger.dtdl.parser import (
 )
 from twinledger.dtdl.problems import Problem
 from twinledger.dtdl.writing import document_of
-from twinledger.files.user_files import read_model_files
+from twinledger.files.user_files import hidden_model_files, read_model_files
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
@@ -302,17 +302,25 @@ def _texts(documents: Sequence[Document]) -> tuple[dict[str, bytes], list[str]]:
     return files | texts, skipped
 
 
-def read_documents(paths: Iterable[Path]) -> tuple[dict[str, bytes], list[str]]:
-    """Returns the content of DTDL files by name, and a warning if a folder has other JSON too.
+def read_documents(paths: Sequence[Path]) -> tuple[dict[str, bytes], list[str]]:
+    """Returns the content of DTDL files by name, and warnings of what a folder has besides.
 
     Raises:
         LedgerError: BAD_REQUEST if a file cannot be read, or a folder has no DTDL.
     """
     texts, others = read_model_files(paths, DOCUMENT_BYTES_MAX, looks_like_dtdl)
-    if not others:
-        return texts, []
-    count = plural(len(others), "JSON file that is", "JSON files that are")
-    return texts, [f"Skipped {count} not DTDL: {_first_of([*map(printable, others)], '. ')}."]
+    warnings = []
+    if others:
+        count = plural(len(others), "JSON file that is", "JSON files that are")
+        warnings.append(f"Skipped {count} not DTDL: {_first_of([*map(printable, others)], '. ')}.")
+    read = set(map(os.path.realpath, texts))
+    hidden = {os.path.realpath(it): str(it) for it in hidden_model_files(paths, looks_like_dtdl)}
+    if unread := [printable(name) for key, name in hidden.items() if key not in read]:
+        warnings.append(
+            f"Skipped DTDL that is hidden or in a tool's folder: {_first_of(unread, '. ')}."
+            " To include it, give its path too."
+        )
+    return texts, warnings
 
 
 def _require_same(models: Iterable[Model], registered: Mapping[str, ModelRecord]) -> None:

@@ -126,7 +126,12 @@ def _is_meant_as_interface(content: Any) -> bool:
     # The keys without @ are typing errors, which must be reported and not skipped.
     keys = ("@context", "@id", "@type", "context")
     words = [each for key in keys for each in as_list(content.get(key)) if isinstance(each, str)]
-    return any(each == "Interface" or each.startswith("dtmi:") for each in words)
+    signs = (
+        str(content.get("id")).startswith("dtmi:"),
+        content.get("type") == "Interface",
+        "contents" in content,
+    )  # one of them is common in other JSON
+    return sum(signs) > 1 or any(each == "Interface" or each.startswith("dtmi:") for each in words)
 
 
 def _read_interfaces(

@@ -1,8 +1,10 @@
 """Reads and writes files that a user names. A failure is a LedgerError that names the file."""
 
 import os
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path, PureWindowsPath
 from typing import Final
 
@@ -10,6 +12,9 @@ from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 
 _TOOL_FOLDERS: Final = frozenset({"node_modules", "site-packages", "__pycache__", "__MACOSX"})
+_SEARCHED_ENTRIES_MAX: Final = 20_000
+_SEARCHED_FILES_MAX: Final = 2_000
+_START_BYTES: Final = 4096
 
 
 @contextmanager
@@ -41,6 +46,7 @@ def read_model_files(
     """Reads these files, and the model files below these folders.
 
     Of a file with more than `bytes_max` it reads one byte more, so that the caller can refuse it.
+    Identical copies count once.
 
     Returns:
         The contents by name, and the names of the folders' files that `is_model` rejected.
@@ -61,8 +67,46 @@ def read_model_files(
             else:
                 contents[os.path.realpath(file)], has_model = (str(file), content), True
         if not has_model:
-            raise LedgerError(Code.BAD_REQUEST, f"{path} has no .json files with DTDL")
-    return dict(contents.values()), [name for key, name in others.items() if key not in contents]
+            hidden = next(hidden_model_files([path], is_model), None)
+            hint = f"; hidden files and tools' folders are skipped: {hidden}" if hidden else ""
+            raise LedgerError(Code.BAD_REQUEST, f"{path} has no .json files with DTDL{hint}")
+    names: dict[bytes, str] = {}
+    for name, content in contents.values():
+        names.setdefault(content, name)
+    skipped = [name for key, name in others.items() if key not in contents]
+    return {name: content for content, name in names.items()}, skipped
+
+
+def hidden_model_files(paths: Iterable[Path], is_model: Callable[[bytes], bool]) -> Iterator[Path]:
+    """Yields the models below folders that are skipped for being hidden or a tool's.
+
+    A tool's folder can be huge, so only its upper levels and the starts of files are searched.
+    """
+    for top in paths:
+        files = (it for it in _upper_entries(top) if it.suffix.lower() in (".json", ".jsonld"))
+        hidden = (it for it in files if not is_model_file(str(it.relative_to(top))))
+        for file in islice(hidden, _SEARCHED_FILES_MAX):
+            start = b""
+            with suppress(OSError):
+                if file.is_file():
+                    with file.open("rb") as stream:
+                        start = stream.read(_START_BYTES)
+            if b"dtmi:" in start and is_model(start):
+                yield file
+
+
+def _upper_entries(top: Path) -> Iterator[Path]:
+    """Yields a bounded number of the files below a folder, level by level."""
+    folders, left = deque([top]), _SEARCHED_ENTRIES_MAX
+    while folders and left:
+        with suppress(OSError), os.scandir(folders.popleft()) as listing:
+            entries = sorted(islice(listing, left), key=lambda each: each.name)
+            left -= len(entries)
+            for entry in entries:
+                if not entry.is_dir(follow_symlinks=False):
+                    yield Path(entry)
+                elif entry.name != ".git":
+                    folders.append(Path(entry))
 
 
 def _model_files(top: Path) -> list[Path]:

@@ -92,3 +92,24 @@ def test_broken_dtdl_in_a_folder_is_not_skipped(run: Run, text: str) -> None:
     Path("models/broken.json").write_text(text)
     done = run("model", "check", "models")
     assert (done.exit_code, done.stdout.partition(":")[0]) == (1, "models/broken.json")
+
+
+def test_hidden_models_are_named_once_and_can_be_included(run: Run) -> None:
+    Path("models/.own").mkdir()
+    Path("models/.own/settings.json").write_text("{}")
+    Path("models/.own/a.json").write_text(json.dumps(interface(model_id="dtmi:a:B;1")))
+    warned = run("model", "check", "models", "models/.").stderr
+    assert "in a tool's folder: models/.own/a.json. To include" in warned
+    done = run("model", "check", "models", "models/.own")
+    assert ("3 models" in done.stdout, "hidden" in done.stderr) == (True, False)
+
+
+def test_identical_copies_count_once(run: Run) -> None:
+    Path("models/pump.jsonld").write_bytes(Path("models/pump.json").read_bytes())
+    assert run("model", "check", "models").stdout.endswith("2 models, no problems.\n")
+
+
+def test_a_model_without_its_at_signs_is_an_error(run: Run) -> None:
+    Path("models/a.json").write_text('{"id": "dtmi:a:B;1", "type": "Interface", "contents": []}')
+    done = run("model", "check", "models")
+    assert (done.exit_code, done.stdout.startswith("models/a.json")) == (1, True)
