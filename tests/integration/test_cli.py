@@ -339,7 +339,10 @@ def test_people_type_and_see_their_own_names(run: Run) -> None:
 
 def test_a_mistake_does_not_pass_for_an_own_name(run: Run) -> None:
     assert "looks like PATH=VALUE" in run("twin", "create", "flow=12.5").stderr
-    assert "--increment" in run("twin", "set", "pump-7", "flow+=1").stderr
+    mistyped = run("twin", "set", "pump-7", "flow+=1").stderr
+    assert "BAD_PATH" in mistyped
+    assert "flow_.2B" in mistyped
+    assert "--increment" in mistyped
     assert code_of(run, "twin", "watch", "pump-*") == "BAD_TWIN_ID"
     revoke = ("access", "revoke", "pump-7", "everyone", "read", "--path", "reported/*")
     assert code_of(run, *revoke) == "BAD_POLICY_PATH"

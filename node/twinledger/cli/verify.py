@@ -15,7 +15,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.cli.shell.sample_files import SampleFile, parse_samples
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.consortium.recovery.file import RecoveryFile
@@ -212,20 +212,36 @@ def _with_samples(
 ) -> Proven:
     """Checks a file of samples, and returns the result with that fact added."""
     series = path_name(proven.claim.facts.get("totals", {}).get("series", ""))
-    samples = parse_samples(file.path, file.raw, mapping, series, as_text=as_text)
-    try:
-        outside, sorted_hours, repeats = _compare(proven, samples, drops_repeats=drops_repeats)
-    except LedgerError as error:
-        with suppress_codes(error.code):
-            _compare(proven, samples, drops_repeats=True)
-            error.detail += ". Without its exact repeats it agrees: add --drop-repeats"
-        raise
+    source = SampleSource(file.path, file.raw, mapping, series, as_text)
+    samples, (outside, sorted_hours, repeats) = _agreeing(proven, source, drops_repeats)
     options = mapping.given() | ({"text": True} if as_text else {})
     remarks = list(_remarks(samples, options, sorted_hours, repeats))
     fact = {"name": file.label, "sha256": file.sha256, "outside": outside, "remarks": remarks}
     return replace(
         proven, claim=replace(proven.claim, facts={**proven.claim.facts, "samples": fact})
     )
+
+
+def _agreeing(
+    proven: Proven, source: SampleSource, drops_repeats: bool
+) -> tuple[SampleFile, tuple[int, int, int]]:
+    """Returns the reading that agrees and what `_compare` says, or raises for the usual reading.
+
+    Whether True was recorded as a text depends on the series and on the client's release.
+    """
+    try:
+        samples = source.usual()
+        return samples, _compare(proven, samples, drops_repeats=drops_repeats)
+    except LedgerError as error:
+        for samples in source.readings():
+            with suppress_codes(Code.SAMPLES_DIFFER, error.code):
+                return samples, _compare(proven, samples, drops_repeats=drops_repeats)
+        for samples in source.readings():
+            with suppress_codes(Code.SAMPLES_DIFFER, error.code):
+                _compare(proven, samples, drops_repeats=True)
+                error.detail += ". Without its exact repeats it agrees: add --drop-repeats"
+                break
+        raise
 
 
 def _compare(proven: Proven, samples: SampleFile, *, drops_repeats: bool) -> tuple[int, int, int]:

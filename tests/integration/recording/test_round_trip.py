@@ -1,5 +1,6 @@
 """Samples go into a real node and come back exactly, also past a liar and for a limited reader."""
 
+import json
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -15,6 +16,7 @@ from tests.support.client.fake_node import Refusal
 from tests.support.nodes.lying_node import METHODS, LyingNode, honest, nothing, trusting
 from tests.support.nodes.single_node import SingleNode
 from tests.support.readings import READINGS
+from tests.support.twins.dtdl import interface
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -197,10 +199,85 @@ def test_one_value_is_dated_now_and_fills_one_line_of_the_history(world: World) 
     assert "Did you mean '--csv'" in world.run("record", "pump-8", "level", "--cvs").stderr
 
 
+def column(*cells: str, day: int = 1) -> str:
+    return "".join(f"2020-01-0{day}T08:0{n}Z,{cell}\n" for n, cell in enumerate(cells))
+
+
+def recorded(world: World, twin: str, series: str, text: str, *options: str) -> list[Any]:
+    done = world.run("record", twin, series, "--csv", "-", *options, text=text)
+    assert done.exit_code == 0, done.stderr
+    with world.connected() as ledger:
+        return list(ledger.twins.samples(twin, series).values)
+
+
+def test_a_model_of_strings_or_an_enum_takes_the_cells_as_they_were_written(world: World) -> None:
+    members = [{"name": "None", "enumValue": 0}, {"name": "True", "enumValue": 1}]
+    schemas = {
+        "code": "string",
+        "forced": "string",
+        "alarm": {"@type": "Enum", "valueSchema": "integer", "enumValues": members},
+    }
+    contents = [{"@type": "Telemetry", "name": name, "schema": it} for name, it in schemas.items()]
+    with world.connected() as ledger:
+        model_id = "dtmi:utility:Panel;1"
+        ledger.models.add(interface(*contents, model_id=model_id))
+        ledger.twins.create("panel", model=model_id)
+    cells = ["True", "0071", "None", "1 234", "12 bar", "true"]
+    assert recorded(world, "panel", "code", column(*cells, '"""a b"""')) == [*cells, "a b"]
+    assert recorded(world, "panel", "forced", column("True"), "--force") == ["True"]
+    assert recorded(world, "panel", "alarm", column("None", "True", "1")) == [0, 1, 1]
+
+    writer = Identity.generate("utility/writer")
+    writer.save(world.folder / "writer")
+    with world.connected() as ledger:
+        ledger.identities.admit(writer.name, writer.public_key, Role.DEVICE)
+        ledger.access.revoke("panel", f"identity:{writer.name}", [Permission.READ])
+        ledger.access.grant("panel", f"identity:{writer.name}", [Permission.WRITE])
+    profile = world.folder / "writer.toml"
+    replace(trusting(world.other), key=world.folder / "writer").save(profile)
+    blind = ["twin", "record", "panel", "forced", "--csv", "-", "--force", f"--profile={profile}"]
+    assert CliRunner().invoke(root, blind, input=column("False", day=2)).stderr == ""
+    with world.connected() as ledger:
+        assert ledger.twins.samples("panel", "forced").values == ["True", "False"]
+
+
+def test_a_series_of_texts_is_continued_with_texts_and_a_new_one_gets_booleans(world: World):
+    words = column("True", "False")
+    assert recorded(world, "machine", "new", words) == [True, False]
+    assert recorded(world, "machine", "old", words, "--text") == ["True", "False"]
+    assert recorded(world, "machine", "old", words) == ["True", "False"]
+    assert recorded(world, "machine", "old", column("True", day=2))[2:] == ["True"]
+    assert recorded(world, "machine", "old", "t;v\n2020-01-03;True\n")[3:] == ["True"]
+    assert recorded(world, "machine", "old", column("true", day=4))[4:] == [True]
+    assert len(recorded(world, "machine", "old", words)) == 5
+
+
+def test_a_file_of_gaps_does_not_put_texts_among_numbers(world: World) -> None:
+    recorded(world, "machine", "level", column("1.5"))
+    done = world.run("record", "machine", "level", "--csv", "-", text=column("NULL", day=2))
+    assert (done.exit_code, "only gaps" in done.stderr) == (1, True)
+
+
+@pytest.mark.parametrize("cells", [("True", "False"), ("None", "None"), ('"1,234"', '"1,5"')])
+def test_a_file_that_was_recorded_as_texts_verifies_without_an_option(world: World, cells) -> None:
+    series, proof = f"text-{cells[0][1]}", world.folder / f"{cells[0][1]}.proof"
+    recorded(world, "machine", series, column(*cells), "--text")
+    span = ("--from", "2020-01-01T08:00Z", "--to", "2020-01-01T09:00Z")
+    world.run("totals", "machine", series, *span, "--hourly", "--proof", str(proof))
+    chain_id = world.liar.node.genesis.chain_id.hex()
+    verify = ["verify", str(proof), "--chain-id", chain_id, "--samples", "-", "--json"]
+    done = CliRunner().invoke(root, verify, input=column(*cells))
+    assert (done.exit_code, "are read as texts" in done.stdout) == (0, True)
+    altered = CliRunner().invoke(root, verify, input=column(cells[0], "Low"))
+    assert (altered.exit_code, json.loads(altered.stderr)["proven"]) == (1, False)
+
+
 def test_a_failed_import_names_its_line(world: World) -> None:
     record = ("record", "pump-9", "flow", "--csv", "-", "--force")
     assert "line 2: a sample" in world.run(*record, text="2013-01-01,1\n2999-01-01,2").stderr
-    assert "stopped at line 2 of standard input" in world.run(*record, text="t,v\n2013-01-01,1").stderr
+    assert (
+        "stopped at line 2 of standard input" in world.run(*record, text="t,v\n2013-01-01,1").stderr
+    )
 
 
 @pytest.mark.full

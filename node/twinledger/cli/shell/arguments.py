@@ -50,9 +50,10 @@ def escape_assignment(text: str) -> str:
         return text
     escaped = escape_path(path)
     if path.endswith(tuple("+*:<>!")) or path.startswith("desired:"):
-        raise click.BadParameter(
+        raise LedgerError(
+            Code.BAD_PATH,
             f"{text!r} is not PATH=VALUE; see --increment and --desired. If {path!r} is the name,"
-            f" write it as {escaped}"
+            f" write it as `{escaped}`",
         )
     return f"{escaped}={value}"
 

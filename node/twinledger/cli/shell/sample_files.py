@@ -1,29 +1,45 @@
 """Reads the samples of one series from a table, and writes them as CSV.
 
 What is written can be read again, with the same times, values and types. CSV needs no extra.
+A plain file, with a time, a comma and a value on each line, is the format of release 1.0.0. Its
+words stay texts, unless the reader of tables finds that they are booleans or numbers.
 """
 
+import csv
+import io
 import math
 import re
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
 from twinledger.cli.shell.arguments import value_of
 from twinledger.cli.shell.numerals import doubtful_numerals
 from twinledger.client.samples import Samples, sample_of
+from twinledger.client.typed_times import parse_time
 from twinledger.client.wire import PropertyValue
 from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun
 from twinledger.exchange.tables import times, values
-from twinledger.exchange.tables.cells import cell_text, written
+from twinledger.exchange.tables.cells import (
+    GAPS_AMONG_NUMBERS,
+    SHEET_ERROR,
+    Kind,
+    cell_text,
+    kind_of,
+    numeral_of,
+    written,
+)
 from twinledger.exchange.tables.delimited import NO_LINE_END
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import open_table
 from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
+from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
@@ -33,6 +49,10 @@ from twinledger.ledger.untrusted import shortened
 _INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
 """More than JSON's numbers, because spreadsheets and loggers write more."""
+_FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
+"""ISO 8601 would read the date and the value in 2026-03-01;12,5 as a time."""
+_EARLIEST_BARE_US: Final = 10**14
+"""A smaller bare number is a row's number or a compact date rather than a time before 1973."""
 _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
@@ -62,6 +82,7 @@ class SampleFile:
         zoneless: Whether any time had no zone, and was read as UTC.
         gaps: The number of rows that are left out for having no reading.
         notes: How the file was read, if it is more than plain CSV with a time and a value.
+        has_small_times: Whether a time is a bare number that hardly means microseconds.
     """
 
     name: str
@@ -72,6 +93,13 @@ class SampleFile:
     zoneless: bool = False
     gaps: int = 0
     notes: list[str] = field(default_factory=list)
+    has_small_times: bool = False
+
+    @property
+    def words(self) -> dict[int, str]:
+        """The values that were read as the text that was written, by their lines."""
+        rows = zip(self.lines, self.texts, self.values, strict=True)
+        return {line: text for line, text, value in rows if value == text}
 
     @property
     def numerals(self) -> list[str]:
@@ -84,44 +112,157 @@ class SampleFile:
         return replace(self, values=[text if _is_number(v) else v for text, v in pairs])
 
 
-def read_samples(
-    path: Path, mapping: TableMapping | None = None, series: str = "", *, as_text: bool = False
-) -> SampleFile:
-    """Reads a file as `parse_samples` does; `-` is standard input."""
-    if str(path) == "-":
-        name, raw = _STANDARD_INPUT, sys.stdin.buffer.read()
-    else:
-        name, raw = str(path), read_file(path, Code.BAD_REQUEST)
-    return parse_samples(name, raw, mapping, series, as_text=as_text)
+@dataclass(frozen=True)
+class SampleSource:
+    """A table of one series, and the ways to read it.
 
+    A reading checks the whole table. It raises BAD_REQUEST, BAD_VALUE or as `sample_of`, and names
+    the line.
 
-def parse_samples(
-    name: str,
-    raw: bytes,
-    mapping: TableMapping | None = None,
-    series: str = "",
-    *,
-    as_text: bool = False,
-) -> SampleFile:
-    """Parses and checks a whole table. Of several columns, it takes the one named like `series`.
-
-    With `as_text` every value is the text that was written.
-
-    Raises:
-        LedgerError: BAD_REQUEST, BAD_VALUE, or as `sample_of`; it names the line.
+    Attributes:
+        name: What errors call the file.
+        raw: Its content.
+        mapping: The options for tables.
+        series: Of several columns, the one with this name is taken.
+        as_text: Whether every value is the text that was written.
     """
-    if not raw.strip():
-        raise LedgerError(Code.BAD_REQUEST, f"{name} has no samples")
-    mapping = replace(mapping or TableMapping(), text=("*",) * as_text, number=(), tags=None)
-    with errors_naming(Path(name), Code.BAD_REQUEST), tempfile.TemporaryDirectory() as folder:
-        path = Path(folder, "samples")  # the reader goes through a file several times
-        path.write_bytes(raw)
+
+    name: str
+    raw: bytes
+    mapping: TableMapping = field(default_factory=TableMapping)
+    series: str = ""
+    as_text: bool = False
+
+    def usual(self) -> SampleFile:
+        """Returns the samples as they are read if nothing is known about their series."""
+        plain = self.plain if self.plain and not self.plain.has_small_times else None
+        if isinstance(self._table, LedgerError):
+            if plain is None or (not self.as_text and _has_faulty_numbers(plain)):
+                raise self._refusal(self._table)
+            return plain
+        if plain is not None:
+            return self._table if _is_refinement(self._table, plain) else plain
+        words = self._table.words.values()
+        if (fault := self._plain_fault) and any(map(_DOUBLE.fullmatch, words)) and not self.as_text:
+            raise fault  # NaN among texts
+        return self._table
+
+    def readings(self) -> list[SampleFile]:
+        """Returns the valid readings, for a caller that can tell which one is right."""
+        return [each for each in (self.plain, self._table) if isinstance(each, SampleFile)]
+
+    @property
+    def plain(self) -> SampleFile | None:
+        """The samples by the rules for plain files; None if it is none, or options are given."""
+        return self._plain if isinstance(self._plain, SampleFile) else None
+
+    @property
+    def _plain_fault(self) -> LedgerError | None:
+        return self._plain if isinstance(self._plain, LedgerError) else None
+
+    @cached_property
+    def _plain(self) -> SampleFile | LedgerError | None:
+        """A file without the plain form gives None, and one with an invalid sample its error."""
+        if not self.mapping.given():
+            with suppress(ValueError, csv.Error):
+                try:
+                    return _plain_samples(self.name, self.raw, as_text=self.as_text)
+                except LedgerError as error:
+                    return None if error.code is Code.BAD_REQUEST else error
+        return None
+
+    @cached_property
+    def _table(self) -> SampleFile | LedgerError:
+        if not self.raw.strip():
+            return LedgerError(Code.BAD_REQUEST, f"{self.name} has no samples")
+        mapping = replace(self.mapping, text=("*",) * self.as_text, number=(), tags=None)
+        naming = errors_naming(Path(self.name), Code.BAD_REQUEST)
+        with naming, tempfile.TemporaryDirectory() as folder:
+            path = Path(folder, "samples")  # the reader goes through a file several times
+            path.write_bytes(self.raw)
+            try:
+                return _samples_in(open_table(path, self.name, mapping), mapping, self.series)
+            except LedgerError as error:
+                code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
+                return LedgerError(code, error.detail)
+
+    def _refusal(self, error: LedgerError) -> LedgerError:
+        """Returns an error of the reader of tables with the code that a plain file has for it."""
+        fault = self._plain_fault
+        if fault is None or fault.code is error.code:
+            return error
+        if fault.code is Code.BAD_SAMPLE_TIME:
+            return fault
+        if (cells := replace(self, as_text=True).plain) is None:
+            return error  # there is a second fault
+        are_gaps = {each.lower() in GAPS_AMONG_NUMBERS for each in cells.texts}
+        if len(are_gaps) > 1:
+            return error  # the plain rules may have stopped at a mere gap
+        return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
+
+
+def read_samples(path: Path) -> SampleFile:
+    """Returns the usual reading of a file, without options."""
+    return read_source(path, TableMapping(), "", as_text=False).usual()
+
+
+def read_source(path: Path, mapping: TableMapping, series: str, *, as_text: bool) -> SampleSource:
+    """Returns the content of a file; `-` is standard input."""
+    if str(path) == "-":
+        return SampleSource(_STANDARD_INPUT, sys.stdin.buffer.read(), mapping, series, as_text)
+    return SampleSource(str(path), read_file(path, Code.BAD_REQUEST), mapping, series, as_text)
+
+
+def _plain_samples(name: str, raw: bytes, *, as_text: bool) -> SampleFile | None:
+    """Reads a plain file. Another form gives None, a ValueError or a csv.Error."""
+    samples = SampleFile(name)
+    rows = csv.reader(io.StringIO(as_utf8(raw).decode(), newline=""), strict=True)
+    for position, row in enumerate(filter(None, rows)):
+        if position == 0 and not any(map(str.isdigit, row[0])):
+            continue
+        time_text, text = map(str.strip, row)
+        if _FOREIGN_SEPARATOR.search(time_text):
+            return None
+        time_us, zoneless = parse_time(time_text)
         try:
-            return _samples_in(open_table(path, name, mapping), mapping, series)
+            time_us, value = sample_of(time_us, sample_value(text, as_text=as_text))
         except LedgerError as error:
-            if error.code in _FILE_CODES:
-                raise LedgerError(Code.BAD_REQUEST, error.detail) from None
-            raise
+            raise LedgerError(error.code, f"{name}, line {rows.line_num}: {error.detail}") from None
+        samples.times_us.append(time_us)
+        samples.values.append(value)
+        samples.texts.append(text)
+        samples.lines.append(rows.line_num)
+        samples.zoneless |= zoneless
+        samples.has_small_times |= time_text.isdecimal() and time_us < _EARLIEST_BARE_US
+    words = samples.words
+    if words and samples.numerals:
+        line = min(words)
+        detail = f"{_quoted(words[line])} is not a number, but other values are"
+        raise LedgerError(Code.BAD_VALUE, f"{name}, line {line}: {detail}")
+    if not as_text and (word := next(filter(_is_more_than_a_word, words.values()), None)):
+        samples.notes.append(f"{name}: values such as {_quoted(word)} are read as texts")
+    if samples.has_small_times:
+        samples.notes.append(f"{name}: times that are bare numbers are microseconds since 1970")
+    return samples if samples.lines else None
+
+
+def _is_more_than_a_word(text: str) -> bool:
+    return text.lower() in GAPS_AMONG_NUMBERS or kind_of(text) is not Kind.WORD
+
+
+def _has_faulty_numbers(plain: SampleFile) -> bool:
+    """Returns whether the words are measurements with a fault, such as "73,9" beside Bad."""
+    words = plain.words.values()
+    numbers = [each for each in map(numeral_of, words) if each and not each.unit]
+    return any(map(SHEET_ERROR.fullmatch, words)) or 2 * len(numbers) >= len(words) > 0
+
+
+def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
+    """Returns whether both have the same samples, or the table has a type for a plain word."""
+    if (table.times_us, table.values) == (plain.times_us, plain.values):
+        return True
+    words, rows = plain.words, zip(table.lines, table.texts, table.values, strict=True)
+    return any(words.get(line) == text != value for line, text, value in rows)
 
 
 def _samples_in(table: Table, mapping: TableMapping, series: str) -> SampleFile:
@@ -146,7 +287,7 @@ def _samples_in(table: Table, mapping: TableMapping, series: str) -> SampleFile:
         detail = f"{table.name} has {len(names):,} series; only an import takes more than one"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if not samples.lines:
-        gaps = ", only gaps" if samples.gaps else ""
+        gaps = ", only gaps; --text reads words as texts" if samples.gaps else ""
         raise LedgerError(Code.BAD_REQUEST, f"{table.name} has no samples{gaps}")
     (column,) = reader.layout.values
     cells = {

@@ -5,7 +5,7 @@ import time
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -28,13 +28,15 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.sample_files import (
     SampleFile,
+    SampleSource,
     numerals_in,
-    read_samples,
+    read_source,
     sample_lines,
     sample_value,
 )
 from twinledger.cli.shell.table_options import series_options
-from twinledger.cli.twins.model_values import as_meant, fitted_to_model, registered_model
+from twinledger.cli.twins.model_values import as_meant, registered_model
+from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
@@ -49,7 +51,6 @@ from twinledger.client import (
 )
 from twinledger.client.connection.warning import redirected
 from twinledger.client.samples import check_not_ahead
-from twinledger.client.writing.enums import enum_values
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -57,18 +58,19 @@ from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.describing import parts_by_path
 
 _RESUME: Final = "The same command, without --force, records what is missing."
 
 
 @dataclass(frozen=True, slots=True)
 class _Recorded:
-    """What was recorded, and how many lines were left out for a conflict."""
+    """What was recorded or simulated, from which file, and how many lines had a conflict."""
 
     samples: Samples
     receipts: Sequence[TransactionReceipt]
     conflicts: int = 0
+    file: SampleFile | None = None
+    simulation: Simulation | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,39 +146,34 @@ def record(
     if file is None and mapping.given():
         raise click.UsageError("the options for tables need --csv FILE")
     series = escape_path(series)
-    content = None if file is None else read_samples(file, mapping, path_name(series), as_text=text)
+    source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
+    if source:
+        check_readable(source)
     sending = _Sending(force, on_conflict, one_by_one, dry_run)
     typed = {"twin_id": twin_id, "name": series, "sample": value}
     warnings: list[str] = []
 
-    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
-        if content is not None:
-            fitted = content if force else await _fitted_file(ledger, typed, content)
+    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded:
+        if source:
+            fitted = await fitted_file(ledger, typed, source)
             warnings[:] = await _digit_warnings(ledger, typed, fitted.texts, fitted.values)
-            return await _import(ledger, twin_id, series, fitted, sending)
+            return await _import(ledger, twin_id, series, source, fitted, sending)
         sample = sample_value(meant["sample"], as_text=text and meant == typed)
         warnings[:] = await _digit_warnings(ledger, typed, [meant["sample"]], [sample])
         samples = Samples([time.time_ns() // 1000], [sample])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
-            return await ledger.simulate(operation)
+            return _Recorded(samples, [], simulation=await ledger.simulate(operation))
         return _Recorded(samples, [await ledger.submit(operation)])
 
     try:
-        with spinner(f"Recording {content.name}") if content else nullcontext():
+        with spinner(f"Recording {source.name}") if source else nullcontext():
             result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
     except KeyboardInterrupt:
-        if content and not dry_run:
+        if source and not dry_run:
             click.echo(_RESUME, err=True)
         raise
-    if isinstance(result, Simulation):
-        print_simulation(result, warnings)
-        if content and not wants_json():
-            _print_reading(content)
-        return
-    _print_result(
-        printable(f"{twin_name(twin_id)}'s {path_name(series)}"), content, result, warnings
-    )
+    _print_result(printable(f"{twin_name(twin_id)}'s {path_name(series)}"), result, warnings)
 
 
 async def _digit_warnings(
@@ -187,26 +184,13 @@ async def _digit_warnings(
     return digit_warnings(numerals, "Codes stay texts with --text.", is_quantity=is_quantity)
 
 
-async def _fitted_file(ledger: Ledger, typed: Mapping[str, Any], file: SampleFile) -> SampleFile:
-    """Returns the file as the twin's model takes it: numbers as texts, or enum names as values."""
-    if not file.numerals and (model_id := await registered_model(ledger, typed)):
-        # Not left to the SDK, or a repeated import would not know its samples again.
-        parts = parts_by_path(model_id, await ledger.models.resolve(model_id))
-        return replace(file, values=[enum_values(v, parts, typed["name"]) for v in file.values])
-    first = {**typed, "sample": next(iter(file.numerals), None)}
-    with suppress_codes(Code.ACCESS_DENIED):  # the import says what that means
-        if await fitted_to_model(ledger, first) != first:
-            return file.as_texts()
-    return file
-
-
-def _print_result(
-    subject: str,
-    content: SampleFile | None,
-    result: _Recorded,
-    warnings: Sequence[str],
-) -> None:
-    samples, receipts = result.samples, result.receipts
+def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> None:
+    samples, receipts, content = result.samples, result.receipts, result.file
+    if result.simulation is not None:
+        print_simulation(result.simulation, warnings)
+        if content and not wants_json():
+            _print_reading(content)
+        return
     skipped = len(content.lines) - len(samples) - result.conflicts if content else 0
     zoneless = content is not None and content.zoneless
     if wants_json():
@@ -257,9 +241,10 @@ async def _import(
     ledger: Ledger,
     twin_id: str,
     series: str,
+    source: SampleSource,
     file: SampleFile,
     sending: _Sending,
-) -> _Recorded | Simulation:
+) -> _Recorded:
     """Records the samples of a file that the series lacks, or simulates that."""
     latest_us = max(file.times_us)
     try:
@@ -268,6 +253,7 @@ async def _import(
         line = file.lines[file.times_us.index(latest_us)]
         raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
     known = Samples() if sending.force else await _recorded_before(ledger, twin_id, series, file)
+    file = with_recorded_words(file, source, known)
     indexes, others = _compared(file, known)
     conflicts = [each for each in indexes if file.times_us[each] in others]
     if conflicts and sending.on_conflict == "stop":
@@ -281,20 +267,27 @@ async def _import(
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
     if sending.dry_run and samples:
         first = samples[:1] if sending.one_by_one else samples
-        return await ledger.simulate(operations.record(twin_id, {series: first}))
+        simulation = await ledger.simulate(operations.record(twin_id, {series: first}))
+        return _Recorded(samples, [], left_out, file, simulation)
     try:
         receipts = await ledger.twins.record(
             twin_id, {series: samples}, one_by_one=sending.one_by_one
         )
     except RecordingError as error:
         left = sum(len(each.samples) for each in (*error.uncertain, *error.unrecorded))
+        plain = source.plain
+        is_refused = error.code is Code.MODEL_VIOLATION and left == len(file.lines)
+        if is_refused and sending.force and plain and plain.words and not file.words:
+            # Whoever may not read the twin learns only now that its model may want texts.
+            with suppress_codes(Code.MODEL_VIOLATION):
+                return await _import(ledger, twin_id, series, source, plain, sending)
         error.detail += f". It stopped at line {file.lines[indexes[-left]]} of {file.name}."
         if error.uncertain:
             error.detail += f" Wait until that transaction is in a block or has expired. {_RESUME}"
         elif left < len(file.lines):
             error.detail += f" The lines before it are recorded. {_RESUME}"
         raise
-    return _Recorded(samples, receipts, left_out)
+    return _Recorded(samples, receipts, left_out, file)
 
 
 def _conflict(

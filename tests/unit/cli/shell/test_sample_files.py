@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.cli.shell.sample_files import SampleFile, parse_samples, read_samples, sample_lines
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_samples, sample_lines
 from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
 
 EIGHT_US = 1_803_888_000_000_000
@@ -102,9 +102,9 @@ def test_gaps_are_counted_and_left_out(tmp_path: Path) -> None:
 
 def test_of_several_columns_the_one_named_like_the_series_is_taken() -> None:
     raw = b"time,head,Flow\n2027-03-01,40,3.5\n"
-    assert parse_samples("a.csv", raw, series="flow").values == [3.5]
+    assert SampleSource("a.csv", raw, series="flow").usual().values == [3.5]
     with refused(Code.BAD_REQUEST, "choose one with --column"):
-        parse_samples("a.csv", raw, series="level")
+        SampleSource("a.csv", raw, series="level").usual()
 
 
 @pytest.mark.parametrize(
@@ -119,4 +119,34 @@ def test_of_several_columns_the_one_named_like_the_series_is_taken() -> None:
 )
 def test_a_file_that_would_be_misread_is_refused(tmp_path: Path, content: str, words: str) -> None:
     with refused(Code.BAD_REQUEST, words):
+        read(tmp_path, content)
+
+
+def column(*cells: str, header: str = "time,value\n") -> str:
+    return header + "".join(f"2027-03-0{day},{cell}\n" for day, cell in enumerate(cells, 1))
+
+
+@pytest.mark.parametrize("header", ["", "time\n", "time,value,unit\n", "time;value\n", "time,1\n"])
+@pytest.mark.parametrize(
+    "cells", [["None", "None"], ["NA"], ["0x1F"], ["12 bar"], ["a;b;c"], ["run", "1 234", "stop"]]
+)
+def test_the_words_of_a_plain_file_stay_texts(tmp_path, header, cells) -> None:
+    samples = read(tmp_path, column(*cells, header=header))
+    assert (samples.values, samples.times_us[0]) == (cells, EIGHT_US - 8 * 3_600_000_000)
+
+
+@pytest.mark.parametrize(
+    ("content", "code", "words"),
+    [
+        (column("NaN"), Code.NOT_FINITE, "only gaps"),
+        (column("run", "inf"), Code.NOT_FINITE, "line 3"),
+        (column("run", "NaN", "stop"), Code.NOT_FINITE, "line 3"),
+        (column("1", "12 bar"), Code.BAD_VALUE, "--strip-units"),
+        (column('"73,9"', "Bad"), Code.BAD_VALUE, "'Bad' is not a number"),
+        (column("1", "NaN") + "soon,2\n", Code.BAD_REQUEST, "'soon' is not a time"),
+        ("-5,1\n", Code.BAD_SAMPLE_TIME, "line 1"),
+    ],
+)
+def test_a_fault_of_a_plain_file_keeps_its_code(tmp_path, content, code, words) -> None:
+    with refused(code, words):
         read(tmp_path, content)
