@@ -46,7 +46,7 @@ class SampleWindows:
         self._series = entry.series
         self._pruned_version = 0
         """The newest version that begins an hour which is gone."""
-        self.pruned = 0
+        self.pruned: int = 0
 
     async def read(self) -> AsyncIterator[list[HourOfSamples]]:
         """Yields the windows, each ordered by hour and series.

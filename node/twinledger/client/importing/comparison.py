@@ -69,20 +69,22 @@ class Comparison:
         self.on_conflict = on_conflict
         self.existing = existing
         self.library = library
-        self.refused_twins = set(staging.refused_twins)
-        self.models = {
+        self.refused_twins: set[str] = set(staging.refused_twins)
+        self.models: dict[str, str] = {
             it.id: it.model for it in existing.values() if it.id not in self.refused_twins
         }
         self.creations: list[Write] = []
         self.changes: list[Write] = []
         self.retirements: list[Write] = []
-        self.new, self.present = Counter[str](), Counter[str]()
+        self.new: Counter[str] = Counter()
+        self.present: Counter[str] = Counter()
         self.series_count = self.repeats = 0
         self.denial = ""
-        self.losses = staging.losses.copy()
+        self.losses: Counter[str] = staging.losses.copy()
         self.notes: list[str] = []
         self.warnings: list[str] = []
-        self.refusals, self.conflicts = Problems(staging.refusals.grouped()), Problems()
+        self.refusals: Problems = Problems(staging.refusals.grouped())
+        self.conflicts: Problems = Problems()
         self._listed_conflicts = 0
         staging.spool.forget_comparison()
 

@@ -68,17 +68,19 @@ class Staging:
     def __init__(self, limits: Limits, now_us: int) -> None:
         self._limits = limits
         self._latest_us = now_us + SAMPLE_LEAD_US_MAX
-        self.spool = Spool()
+        self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.twins: dict[str, list[TwinEntry]] = {}
         self.refused_twins: set[str] = set()
         self.relationships: dict[tuple[str, str, str], Position] = {}
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.files: list[str] = []
-        self.sample_count = self.gaps = self._entry_count = 0
+        self.sample_count: int = 0
+        self.gaps: int = 0
+        self._entry_count = 0
         self.notes: dict[str, None] = {}
-        self.losses = Counter[str]()
-        self.refusals = Problems()
+        self.losses: Counter[str] = Counter()
+        self.refusals: Problems = Problems()
 
     @property
     def item_count(self) -> int:

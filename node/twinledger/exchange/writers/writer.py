@@ -60,9 +60,11 @@ class Writer(ABC):
     def __init__(self, path: Path, source: Source) -> None:
         self.path = path
         self.source = source
-        self.counts = dict.fromkeys(("models", "twins", "relationships", "samples", "updates"), 0)
-        self.left_out = Counter[Omission]()
-        self.open_files = ExitStack()
+        self.counts: dict[str, int] = dict.fromkeys(
+            ("models", "twins", "relationships", "samples", "updates"), 0
+        )
+        self.left_out: Counter[Omission] = Counter()
+        self.open_files: ExitStack = ExitStack()
 
     def begin(self, models: Mapping[str, Model]) -> None:  # noqa: B027 - most need no models yet
         """Takes all registered models, by id."""
