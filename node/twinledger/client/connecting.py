@@ -102,6 +102,7 @@ def connect(
         raise LedgerError(Code.WRONG_CHAIN, f"the profile is for chain {profile.chain_id.hex()}")
     nodes = _pinned(addresses, profile, tokens, discover)
     session = Session(nodes, identity, expected_chain_id, timeout_seconds, profile=profile)
+    session.nodes.is_named = bool(addresses)
     chosen = bool(addresses or profile.first_node)
     return _Connector(session, tokens, discover=discover, verify=verify, file=file, chosen=chosen)
 

@@ -1,6 +1,7 @@
 """An import of twins orders its work, foresees refusals, and changes nothing unasked."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -184,3 +185,13 @@ def test_another_thing_with_the_same_name_is_not_retired(tmp_path, ledger, monke
     monkeypatch.setattr(importer, "read_source", lambda *_: (each for each in [entry]))
     plan = ledger.imports.plan(tmp_path, on_conflict="skip", skip_refused=True)
     assert not plan.new.total
+
+
+@pytest.mark.parametrize(
+    ("named", "used"), [([], "utility-1"), (["maintenance-1"], "maintenance-1")]
+)
+def test_values_go_through_the_own_members_node_unless_another_is_named(file, layout, named, used):
+    profile = replace(layout.profile, first_node="maintenance-1")
+    with connect_sync(named, profile=profile, identity=layout.identity()) as ledger:
+        ledger.imports.load(file("Tag,n", f"via-{used},1"), id="Tag")
+        assert ledger.status().node_id == used

@@ -148,7 +148,8 @@ class Nodes:
         self._members: dict[str, str] = {}
         self._closed = False
         self._original = ""
-        self._is_chosen = False
+        self.is_named: bool = True
+        """Whether the caller named the node to start with, rather than a profile."""
         self._return_checks = 0
         self._checks_per_return = 1
 
@@ -200,7 +201,7 @@ class Nodes:
                 otherwise the nearest wins.
         """
         tries: dict[asyncio.Task[bool], Endpoint] = {}
-        connected, self._is_chosen = None, chosen
+        connected = None
         try:
             async with asyncio.timeout(seconds):
                 connected = await self._first_up(tries, chosen)
@@ -216,8 +217,8 @@ class Nodes:
                     await self._open.pop(late).channel.close(None)
 
     async def prefer(self, is_better: Callable[[Endpoint], bool]) -> None:
-        """Moves to a better node for good, if one connects soon and the user has chosen none."""
-        if self._is_chosen or is_better(self.current.endpoint):
+        """Moves to a better node for good, if one connects soon and the caller has named none."""
+        if self.is_named or is_better(self.current.endpoint):
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE_SECONDS):
