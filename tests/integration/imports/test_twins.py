@@ -195,3 +195,11 @@ def test_values_go_through_the_own_members_node_unless_another_is_named(file, la
     with connect_sync(named, profile=profile, identity=layout.identity()) as ledger:
         ledger.imports.load(file("Tag,n", f"via-{used},1"), id="Tag")
         assert ledger.status().node_id == used
+
+
+def test_a_relationship_to_an_existing_twin_shares_the_transaction_of_its_source(file, ledger):
+    ledger.twins.create("hall")
+    result = ledger.imports.load(file("Tag,Room", "door-1,hall", "door-2,hall"), **REGISTER)
+    assert (result.recorded.relationships, result.transactions) == (2, 1)
+    result = ledger.imports.load(file("Tag,Room", "door-3,porch", "porch,hall"), **REGISTER)
+    assert (result.recorded.relationships, result.transactions) == (2, 2)

@@ -7,15 +7,16 @@ depends on the order.
 
 import asyncio
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import chain, groupby
+from operator import add
 from typing import Final, NamedTuple
 
 from twinledger.client.connection.attempts import LATE_SECONDS
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
 from twinledger.client.connection.session import Session
-from twinledger.client.importing.comparison import Write
+from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.plan import ImportCounts, ImportResult
@@ -37,6 +38,8 @@ _PER_BLOCK: Final = 10
 _IN_FLIGHT: Final = range(2, 17)
 """The number grows while answers are quick. A late answer makes the client ask a second node, and
 that would slow a busy ledger down further."""
+_GROUP_MAX: Final = 4
+"""The most operations that create one twin with relationships."""
 _LIFETIMES_SECONDS: Final = (20, 60, 240)
 """A run after a crash may have to wait for an expiry, so the first attempt lives briefly."""
 _REJECTIONS_MAX: Final = 500
@@ -119,6 +122,7 @@ class Delivery:
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
         self._transactions = self._height = self._rejection_count = 0
+        self._existing: set[str] = set()
         self._window = _IN_FLIGHT[0]
         self._rejections = Problems()
         self._causes: dict[Hashable, str] = {}
@@ -129,6 +133,32 @@ class Delivery:
         """What has been done so far."""
         counts = ImportCounts(**self._recorded)
         return ImportResult(counts, self._transactions, self._height, self._rejections.grouped())
+
+    async def send_graph(self, comparison: Comparison) -> None:
+        """Sends the new twins, and then the updates and the remaining relationships.
+
+        A relationship whose target is known to exist goes into the transaction that creates its
+        source. The nodes then write that twin's tree once instead of twice.
+        """
+        limits, waiting = comparison.limits, defaultdict[str, list[Write]](list)
+        for change in comparison.changes:
+            waiting[change.twins[0]].append(change)
+        self._existing.update(comparison.existing)
+        room, size = Room.of(limits, per_block=_PER_BLOCK), min(_GROUP_MAX, limits.max_operations)
+
+        def groups() -> Iterator[tuple[str, Cost, list[Write]]]:
+            for creation in comparison.creations:
+                group, cost, changes = [creation], creation.cost, waiting[creation.twins[0]]
+                while changes and len(group) < size and changes[-1].kind == "relationships":
+                    more = Cost(*map(add, cost, changes[-1].cost))
+                    if changes[-1].twins[1] not in self._existing or room.share(more) > 1:
+                        break
+                    group, cost = [*group, changes.pop()], more
+                yield creation.twins[0], cost, group
+
+        packed = room._replace(operations=room.operations // size).pack(groups())
+        await self.send([*chain.from_iterable(each)] for each in packed)
+        await self.send(transactions_of(chain.from_iterable(waiting.values()), limits))
 
     async def send(self, transactions: Iterable[_Transaction], *, in_order: bool = False) -> None:
         """Sends one phase. After a failure it lets those in flight end, and raises the first."""
@@ -173,6 +203,8 @@ class Delivery:
         self._height = max(self._height, receipt.height)
         for each in writes:
             self._recorded[each.kind] += each.number
+            if each.kind == "twins":
+                self._existing.add(each.twins[0])
         self._note(sum(each.number for each in writes))
         self._sender.warn_after(receipt)
 

@@ -144,8 +144,7 @@ class Importer:
             await self.session.nodes.prefer(self.session.is_own)
         try:
             await delivery.send(work.models, in_order=True)
-            await delivery.send(transactions_of(comparison.creations, limits))
-            await delivery.send(transactions_of(comparison.changes, limits))
+            await delivery.send_graph(comparison)
             await delivery.send(transactions_of(sample_writes(comparison.staging, limits), limits))
             await delivery.send(transactions_of(comparison.retirements, limits))
         except LedgerError as error:

@@ -128,12 +128,8 @@ class Staging:
         twin_id = ""
         try:
             twin_id = names.twin_id(escapes.escape_twin_id(entry.id))
-            entry = replace(
-                entry,
-                reported=self._by_path(entry.reported),
-                desired=self._by_path(entry.desired),
-                successor=entry.successor and escapes.escape_twin_id(entry.successor),
-            )
+            entry.reported, entry.desired = map(self._by_path, (entry.reported, entry.desired))
+            entry.successor = entry.successor and escapes.escape_twin_id(entry.successor)
         except LedgerError as error:
             self.refused_twins.add(twin_id)
             self._refuse(Refusal(entry.position, _cause_of_name(error), error.detail, [entry.id]))
