@@ -65,7 +65,7 @@ class SampleWindows:
         if missing < 0 or (missing and not self._pruned_version):
             detail = f"the samples of {self._twin_id} are not as many as its series say"
             raise LedgerError(Code.ANSWER_UNPROVEN, detail)
-        self.pruned: int = missing
+        self.pruned = missing
 
     async def _filled_hours(
         self, series: Sequence[SeriesSpan], numbers: range
