@@ -13,6 +13,8 @@ from twinledger.client.importing.journal import Journal
 from twinledger.ledger.limits import HOUR_US
 
 START_US = 19_000 * 24 * HOUR_US
+KILLED = pytest.param(signal.SIGKILL, marks=pytest.mark.full)
+"""The second run may have to wait half a minute for an expiry."""
 
 
 def hourly(count):
@@ -24,7 +26,7 @@ def totals(ledger, twin, count):
     return ledger.twins.totals(twin, "flow", START_US, START_US + count * HOUR_US)
 
 
-@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize("ending", [signal.SIGINT, KILLED])
 def test_a_second_run_completes_an_import_that_was_ended(command, file, layout, ledger, ending):
     count, twin = 4_000, f"ended-{ending.name}"
     words = "import", file(*hourly(count)), "--twin", twin, "--yes"

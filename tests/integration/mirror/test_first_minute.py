@@ -18,7 +18,7 @@ import pytest
 
 from tests.support.cli.user import WITHIN_S, User
 from tests.support.mirror.screenshot import photograph
-from twinledger.devnet.control import take_down
+from twinledger.devnet.control import running_devnets, take_down
 from twinledger.devnet.mirror import MirrorProcess
 
 _ADDRESS = re.compile(r"The explorer shows this story at (\S+)")
@@ -72,7 +72,9 @@ def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_dele
         shutil.rmtree(folder)
     finally:
         report = take_down(folder)
-    assert (sorted(report.stopped), report.killed) == (["mirror", "utility-1"], ())
+    # The node may have ended by itself, at its first write into the missing folder.
+    assert (set(report.stopped) - {"utility-1"}, report.killed) == ({"mirror"}, ())
+    assert folder not in running_devnets()
     assert mirror.find() is None
 
 

@@ -40,6 +40,7 @@ from tests.support.ledger.wire import (
     update,
 )
 from tests.support.twins.build import model, prop
+from twinledger.arguments.checking import unchecked
 from twinledger.client.operations import (
     accept_rule,
     add_rule,
@@ -512,9 +513,11 @@ class Hostile:
                     twin_id, model_id, set_(path, number), properties=[f"reported/{path}"]
                 ),
                 lambda: retire(twin_id, other),
-                lambda: send_command(twin_id, path, number, deadline=chain.now_us + 1_000_000),
-                lambda: answer_command(twin_id, path, self._random.randrange(9), number),
-                lambda: raise_event(twin_id, path, number),
+                lambda: unchecked(send_command)(
+                    twin_id, path, number, deadline=chain.now_us + 1_000_000
+                ),
+                lambda: unchecked(answer_command)(twin_id, path, self._random.randrange(9), number),
+                lambda: unchecked(raise_event)(twin_id, path, number),
                 lambda: transfer(twin_id, self._member()),
                 lambda: self._private(twin_id, path),
             )
@@ -523,11 +526,11 @@ class Hostile:
     def _private(self, twin_id: str, name: str) -> Operation:
         path = f"{self._one_of(('reported', 'file'))}/{name}"
         readers = [f"member:{self._about}", f"identity:{self._identity()}"]
-        put = put_content(
+        put = unchecked(put_content)(
             twin_id, path, self._random.randbytes(32), readers[: self._one_of((1, 2))]
         )
-        share = share_content(twin_id, path, add=[f"member:{self._member()}"])
-        return self._one_of((put, put, share, erase_content(twin_id, path)))
+        share = unchecked(share_content)(twin_id, path, add=[f"member:{self._member()}"])
+        return self._one_of((put, put, share, unchecked(erase_content)(twin_id, path)))
 
     def _rule(self, chain: Chain) -> Operation:
         """Adds, accepts or disables a rule; mostly the one that `_about` has, once it has one."""
