@@ -20,7 +20,7 @@ OVERRIDE: Final = "Override"
 
 @dataclass(frozen=True, slots=True)
 class Extension:
-    """What a context adds to DTDL.
+    """The terms that one extension adds to DTDL.
 
     Attributes:
         name: What messages call it.

@@ -11,6 +11,7 @@ import pytest
 from tests.support.twins.dtdl import content, interface
 from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
 from twinledger.client.importing import sample_comparison
+from twinledger.client.importing.delivery import Delivery
 from twinledger.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US
@@ -151,13 +152,25 @@ def test_a_model_gives_cells_their_types_and_refuses_what_it_lacks(file, ledger)
     assert not ledger.imports.plan(name, **options).new.total
 
 
-def test_a_dense_hour_keeps_its_order_over_many_transactions(file, ledger):
+def test_a_dense_hour_keeps_its_order_over_many_transactions(file, ledger, monkeypatch):
+    # One node happens to keep the order of arrival, so look at what is in flight together.
+    commit, flying, together = Delivery._commit, [], []
+
+    async def counted(self, operations):
+        flying.append(operations)
+        together.append(len(flying))
+        try:
+            return await commit(self, operations)
+        finally:
+            flying.remove(operations)
+
+    monkeypatch.setattr(Delivery, "_commit", counted)
     values = [number + 0.5 for number in range(60_000)]
     reports = []
     result = ledger.imports.load(
         file(*table(values, 10_000)), twin="dense", progress=lambda *each: reports.append(each)
     )
-    assert result.transactions > 4
+    assert (result.transactions > 4, max(together)) == (True, 1)
     assert ledger.twins.samples("dense", "flow").values == values
     recording = [each[1:] for each in reports if each[0] == "Recording"]
     assert (recording[0], recording[-1]) == ((0, 60_001), (60_001, 60_001))

@@ -64,7 +64,7 @@ _RESUME: Final = "The same command, without --force, records what is missing."
 
 @dataclass(frozen=True, slots=True)
 class _Recorded:
-    """What was recorded or simulated, from which file, and how many lines had a conflict."""
+    """The result of recording or simulating, with its file and its number of conflicts."""
 
     samples: Samples
     receipts: Sequence[TransactionReceipt]

@@ -1,4 +1,4 @@
-"""What an export reports. Every client loads this, and the rest only when it exports."""
+"""The result of an export. It stands apart so that clients load the exporter only on use."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""What the comparisons of twins, relationships and samples share, and what they produce."""
+"""The shared state and the planned writes of comparing twins, relationships and samples."""
 
 from collections import Counter
 from collections.abc import Sequence

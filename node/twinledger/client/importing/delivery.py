@@ -130,7 +130,7 @@ class Delivery:
 
     @property
     def result(self) -> ImportResult:
-        """What has been done so far."""
+        """The result so far."""
         counts = ImportCounts(**self._recorded)
         return ImportResult(counts, self._transactions, self._height, self._rejections.grouped())
 

@@ -18,7 +18,7 @@ _SHOWN_MAX: Final = 10
 
 
 class OnConflict(StrEnum):
-    """What to do where the ledger, or the file itself, has another value for a time or path."""
+    """The policy for conflicts: two different values for the same time or path."""
 
     STOP = "stop"
     SKIP = "skip"
@@ -93,7 +93,7 @@ class ImportProblem:
 
 @dataclass(frozen=True, slots=True)
 class ImportPlan:
-    """What an import would do. `str(plan)` is the text that `twinledger import` shows.
+    """The plan of an import. `str(plan)` is the text that `twinledger import` shows.
 
     Attributes:
         notes: How each file is read.
@@ -191,7 +191,7 @@ def _summary(problems: tuple[ImportProblem, ...]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ImportResult:
-    """What an import did. Like the receipt of any write, it is a node's word.
+    """The result of an import. Like any receipt, it is reported by a node and not proven.
 
     Attributes:
         recorded: What it recorded.

@@ -79,7 +79,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What a plan carries for its run.
+    """The private part of a plan: its data and its prepared writes.
 
     Attributes:
         chain_id: The ledger that it was made for.
@@ -136,9 +136,8 @@ class Planner:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
         warnings: list[str] = []
         with redirected(warnings.append):
-            height = await self._session.linearize(
-                self._seconds
-            )  # an earlier run may have used another node
+            # The comparison must see the writes that other nodes have acknowledged.
+            height = await self._session.linearize(self._seconds)
             models, comparison = await self._compare(progress)
             await self._try_out(comparison)
         request, staging = self._request, self._staging

@@ -59,7 +59,7 @@ _UNSTORED: Final = {
     "externalSubjectId": "AAS subjects of asset ids (access rules are not carried over)",
     "annotations": "properties of relationships",
 }
-"""What the plan calls each attribute that a twin has no room for. A plural counts its items."""
+"""The plan's label for each AAS attribute that is not imported. A list counts by its items."""
 _READ_OF_A_MIRROR: Final = ("displayName", "extensions")
 """They have the ledger's own names."""
 _ATTRIBUTES: Final = frozenset(

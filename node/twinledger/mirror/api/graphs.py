@@ -28,42 +28,23 @@ _QUESTIONS: Final = (
     "`downstream`, `upstream` or `around` a twin; its `impact`, the twins that lose their supply if"
     " it fails; the shortest `path` to `target`; `cycles`; its `parts`; or the whole `network`."
 )
+_TWIN: Final = Query(
+    None, description="The twin. `network` and `cycles` need none.", examples=["pump-7"]
+)
+_TARGET: Final = Query(None, description="The twin at which a path ends.")
+_NAME: Final = Query(
+    None, max_length=NAMES_MAX, description="Follow only relationships of this name."
+)
 
 
 @router.get("/graph/{question}", **describe(Graph, media=_MEDIA), openapi_extra=FILTERS)
 async def ask_graph(
     asker: FilteringAsker,
     question: Annotated[Question, Path(description=_QUESTIONS)],
-    twin: Annotated[
-        str | None,
-        escaping(
-            escape_twin_id,
-            "twin",
-            Query(
-                None, description="The twin. `network` and `cycles` need none.", examples=["pump-7"]
-            ),
-            str | None,
-        ),
-    ] = None,
-    target: Annotated[
-        str | None,
-        escaping(
-            escape_twin_id,
-            "target",
-            Query(None, description="The twin at which a path ends."),
-            str | None,
-        ),
-    ] = None,
+    twin: Annotated[str | None, escaping(escape_twin_id, "twin", _TWIN, str | None)] = None,
+    target: Annotated[str | None, escaping(escape_twin_id, "target", _TARGET, str | None)] = None,
     name: Annotated[
-        list[str] | None,
-        escaping(
-            escape_relationship,
-            "name",
-            Query(
-                None, max_length=NAMES_MAX, description="Follow only relationships of this name."
-            ),
-            list[str] | None,
-        ),
+        list[str] | None, escaping(escape_relationship, "name", _NAME, list[str] | None)
     ] = None,
     steps: Annotated[
         int, Query(ge=1, le=STEPS_MAX, description="The most relationships in a row.")
