@@ -277,7 +277,7 @@ def _check_quality(
     has_values: bool,
 ) -> None:
     is_long = layout.series is not None
-    if layout.quality is None and (is_long or not mapping.column):
+    if layout.quality is None:
         free = sorted(columns.free.keys() - columns.typed())
         headers = {each: folded(table.header[each]) for each in free}
         likely = [each for each in free if _QUALITY.fullmatch(headers[each])]
@@ -289,8 +289,8 @@ def _check_quality(
             del columns.free[likely[0]]
             if len(likely) > 1:
                 doubts.add(
-                    f"the columns {table.labels(likely)} may hold qualities: add --quality COL, or"
-                    " choose the series with --column COL"
+                    f"the columns {table.labels(likely)} may hold qualities: add --quality COL,"
+                    " with --column COL for the series that it judges, or --ignore each"
                 )
     if layout.quality is not None and not mapping.good:
         label = table.label(layout.quality)

@@ -55,6 +55,15 @@ def test_a_quality_is_recognized_by_its_name_or_its_cells(tmp_path, header, good
     assert (reading.values, reading.gaps) == ([4], 1)
 
 
+def test_a_chosen_column_does_not_pass_by_its_quality(tmp_path):
+    text = f"time,Temp,Quality\n{T1},4,Good\n{T2},0,Bad\n"
+    with refused(Code.FILE_AMBIGUOUS, "--good VALUE"):
+        read(tmp_path, text, twin="p", column="Temp")
+    assert read(tmp_path, text, twin="p", column="Temp", good="Good").values == [4]
+    assert read(tmp_path, text, twin="p", column="Temp", ignore="Quality").values == [4, 0]
+    assert read(tmp_path, text, twin="p", column="Quality").values == ["Good", "Bad"]
+
+
 def test_verdicts_alone_are_a_series(tmp_path):
     assert read(tmp_path, f"time,a\n{T1},Good\n{T2},Bad\n", twin="p").values == ["Good", "Bad"]
 
