@@ -30,6 +30,7 @@ COMMANDS: Final = {
     "models": "parts.models",
     "proofs": "parts.proofs",
     "rules": "parts.rules",
+    "storage": "parts.storage",
     "trees": "parts.trees",
     "votes": "parts.votes",
 }

@@ -20,13 +20,15 @@ from twinledger.consensus import (
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
 from twinledger.consortium.operations.nodes import endorse_witness
+from twinledger.execution.prepare import Prepared, read_transaction
 from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import genesis_block, step
+from twinledger.execution.step import genesis_block, limits_of, step
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner, SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.folder.data_folder import DataFolder, Stores
@@ -67,6 +69,14 @@ def member(name: str, peer: str = "127.0.0.1:1", client: str = "127.0.0.1:2") ->
     return Member(MemberName(name), (Admin("admin", admin_of(name).key.public_key),), (node,))
 
 
+def unchecked(block: Block, state: StateView) -> list[Prepared]:
+    """Returns a block's transactions as if their signatures had been checked."""
+    limits = limits_of(state)
+    return [
+        Prepared(raw, read_transaction(raw, limits), None, limits) for raw in block.within(limits)
+    ]
+
+
 @dataclass
 class Chain:
     """A chain of one member that grows in an open folder."""
@@ -74,6 +84,7 @@ class Chain:
     folder: DataFolder
     stores: Stores
     genesis: Genesis
+    checks_signatures: bool = True
 
     @classmethod
     def create(
@@ -165,7 +176,9 @@ class Chain:
     def execute(self, entry: Entry) -> Execution:
         """Executes a log entry."""
         parent = Parent.of(self.stores.chain.header(self.height))
-        done = step(parent, self.stores.chain.parent_state, Block.of(entry), self.genesis.chain_id)
+        state, block = self.stores.chain.parent_state, Block.of(entry)
+        prepared = [] if self.checks_signatures else unchecked(block, state)
+        done = step(parent, state, block, self.genesis.chain_id, prepared=prepared)
         self.stores.chain.apply(done)
         return done
 

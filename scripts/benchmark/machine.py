@@ -58,6 +58,11 @@ def cpu_seconds(pid: int) -> float:
     return times.user + times.system
 
 
+def written_bytes(pid: int) -> int:
+    """Returns the bytes that a process has written to files on a disk."""
+    return psutil.Process(pid).io_counters().write_bytes
+
+
 def memory_mb(pid: int, field: str = "VmRSS") -> float:
     """Returns a process's resident megabytes, or another field of its status.
 

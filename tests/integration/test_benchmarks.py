@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from scripts.benchmark import ledgers
 from scripts.benchmark.__main__ import main
 from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.results import Results
@@ -30,10 +31,10 @@ def results_of(folder: Path, *arguments: str) -> Results:
 
 def test_nodes_start_from_copies_of_a_ledger_that_was_built_once(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    built = growth.built(600)
+    built = ledgers.built(600)
     size = asyncio.run(growth.measure(tmp_path / "ledger", 600, 0.2, 0.01, None))
     assert size.figures.rate > 0
-    assert growth.built(600).chain_id == built.chain_id
+    assert ledgers.built(600).chain_id == built.chain_id
 
 
 @pytest.mark.full

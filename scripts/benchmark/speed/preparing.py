@@ -2,7 +2,7 @@
 
 import click
 
-from scripts.benchmark.speed import growth
+from scripts.benchmark import ledgers
 from scripts.benchmark.speed.main import TWINS, numbers
 from scripts.benchmark.systems import cometbft
 
@@ -13,4 +13,4 @@ def main(twins: tuple[int, ...]) -> None:
     """Builds CometBFT and the large ledgers into the cache folder."""
     cometbft.provide()
     for count in twins:
-        click.echo(growth.built(count).path)
+        click.echo(ledgers.built(count).path)
