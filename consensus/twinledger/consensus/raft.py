@@ -255,6 +255,21 @@ class Raft:
         return core.term, core.role, log.commit, log.last_index
 
     @property
+    def ticks_until_due(self) -> int:
+        """The number of ticks up to the next one that must come on time; at least 1.
+
+        A driver may sleep through the others, if it makes up for them before any other input. A
+        leader is due at its next heartbeat, and a follower as soon as a heartbeat is late.
+        """
+        core = self._core
+        interval = core.settings.heartbeat_ticks
+        if core.leader is None or core.transferee is not None:
+            return 1
+        if core.role is LEADER:
+            return interval - core.heartbeat_elapsed
+        return max(1, min(interval + 1, core.election_timeout) - core.election_elapsed)
+
+    @property
     def role(self) -> Role:
         """This node's role."""
         return self._core.role

@@ -24,6 +24,6 @@ The folders, in the order in which a transaction passes them:
     certifying: signs heads and gathers their certificates.
 
 Beside that path are `snapshots`, `content` (private values and files) and `monitoring` (disk,
-clocks, the leader). `clock`, `keys_in_use`, `message_parts` and `open_files` are shared. The layers
-in pyproject.toml say which may import which.
+clocks, the leader). `clock`, `keys_in_use`, `message_parts`, `open_files` and `rounds` are shared.
+The layers in pyproject.toml say which may import which.
 """

@@ -48,6 +48,7 @@ from twinledger.node.peers.node_records import usable_certificates
 from twinledger.node.peers.transport import PeerCallbacks, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
+from twinledger.node.rounds import Rounds
 from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.fetching import SnapshotFetcher
@@ -100,6 +101,7 @@ class Components:
         self.notifier: CommitNotifier[Any] = CommitNotifier(parent.height)
         self.readers = ReaderThreads(threads.reads)
         self.watchers = Watchers()
+        self.rounds = Rounds()
 
         transport = self._build_transport()
         keeper = restore_keeper(resources, transport.clock.now_us)
@@ -142,6 +144,18 @@ class Components:
         self.replica.applied(Index(height))
         self.proposer.wake()
         self.transfers.executed(execution.writes)
+        self.rounds.stir()
+
+    @property
+    def has_unfinished_work(self) -> bool:
+        """Whether the periodic checks have something to retry or to time."""
+        return (
+            bool(self.pool)
+            or self.replica.leadership is None
+            or self.reconfigurer.is_under_way
+            or self.monitors.refusal() is not None
+            or bool(self.monitors.leader.callers())
+        )
 
     def diallings_changed(self) -> None:
         """Passes new addresses or certificates to the parts that call other nodes."""
@@ -154,12 +168,14 @@ class Components:
 
     def _peer_greeted(self, peer: NodeId) -> None:
         self.heads.greeted(peer)
+        self.rounds.stir()
 
     def _leadership_changed(self) -> None:
         core = self.replica.core
         fields = {"term": core.term, "leader": core.leader, "role": str(core.role)}
         logger.info("leadership changed", extra=fields)
         self.proposer.wake()
+        self.rounds.stir()
 
     def _read_answered(self, context: bytes, index: Index | None) -> None:
         self.reads.answered(context, index)

@@ -1,8 +1,8 @@
 """A running node: its start, its tasks, and its shutdown."""
 
 import asyncio
-import itertools
 import logging
+import time
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -23,10 +23,9 @@ from twinledger.node.serving import Ports
 from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.folder.data_folder import DataFolder
 
-_HOUSEKEEPING_S: Final = 0.2
 _LOOK_FOR_KEYS_S: Final = 1.0
-_SAVE_MEMORY_EVERY: Final = 25
-"""Five seconds of housekeeping. The peer memory guards against operators, not crashes."""
+_SAVE_MEMORY_EVERY_S: Final = 5.0
+"""The peer memory guards against operators, not crashes."""
 
 logger = logging.getLogger(__name__)
 
@@ -102,10 +101,14 @@ class RunningNode:
                 group.create_task(components.proposer.run(), name="forwarder"),
                 group.create_task(components.replica.transport.run(), name="transport"),
                 group.create_task(components.heads.run(), name="heads"),
-                group.create_task(components.monitors.leader.run(), name="leader watch"),
+                group.create_task(
+                    components.monitors.leader.run(components.rounds), name="leader watch"
+                ),
                 group.create_task(self._keep_house(), name="housekeeping"),
                 group.create_task(self._follow_transport_keys(), name="transport keys"),
-                group.create_task(components.snapshot_taker.run(), name="snapshots"),
+                group.create_task(
+                    components.snapshot_taker.run(components.rounds), name="snapshots"
+                ),
                 group.create_task(components.snapshot_fetcher.run(), name="snapshot fetching"),
                 group.create_task(components.transfers.run(), name="content"),
                 group.create_task(self.ports.connections.run(), name="connections"),
@@ -139,20 +142,24 @@ class RunningNode:
 
     async def _keep_house(self) -> None:
         components, memory = self.components, self.resources.memory
-        for beat in itertools.count():
+        save_at_s = time.monotonic()
+        while True:
             components.monitors.look(self.resources.records, components.replica.clock.now_us())
             self.ports.health.look()
             components.replica.note_acknowledged(memory)
             components.reconfigurer.step()
             self._look_for_keys()
-            if beat % _SAVE_MEMORY_EVERY == 0 and not components.monitors.disk.low:
+            if time.monotonic() >= save_at_s and not components.monitors.disk.low:
+                save_at_s = time.monotonic() + _SAVE_MEMORY_EVERY_S
                 try:
                     memory.save()
                 except OutOfFiles as failure:  # the next save catches up
                     logger.warning("cannot save peer state", extra={"reason": failure.sentence})
             # Nothing else wakes the proposer after a refused proposal or a lost forward.
             self.components.proposer.wake()
-            await asyncio.sleep(_HOUSEKEEPING_S)
+            if components.has_unfinished_work:
+                components.rounds.stir()
+            await components.rounds.next()
 
     def _look_for_keys(self) -> None:
         """Requests a restart once the node's record names other keys that are in the key folder.

@@ -48,10 +48,15 @@ async def settle_nothing(_: object) -> None:
 class Led:
     """A node that follows a leader and, once that is gone, leads the next term itself."""
 
-    def __init__(self) -> None:
+    def __init__(self, heartbeat_ticks: int = 1, tick_s: float = 0.001) -> None:
         log: Any = EmptyLog()
         self.core = Raft(
-            Settings(node=ME, next_election_timeout=lambda _: TICKS, election_ticks=TICKS),
+            Settings(
+                node=ME,
+                next_election_timeout=lambda _: TICKS,
+                election_ticks=TICKS,
+                heartbeat_ticks=heartbeat_ticks,
+            ),
             log,
             hard_state=HardState(Term(0), None),
             commit=Index(0),
@@ -68,7 +73,8 @@ class Led:
             log=log,
             transport=transport,
             disk=ThreadPoolExecutor(1),
-            tick_s=0.001,
+            tick_s=tick_s,
+            heartbeat_ticks=heartbeat_ticks,
             limits=Limits,
             callbacks=replica_callbacks(leadership_changed=self._leadership_changed),
         )

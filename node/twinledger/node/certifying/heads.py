@@ -123,6 +123,8 @@ class Heads:
     """Whether a block has opened a new epoch, so that these heads belong to the previous one."""
     _to_sign: asyncio.Event = field(default_factory=asyncio.Event)
     _to_check: asyncio.Event = field(default_factory=asyncio.Event)
+    _to_save: asyncio.Event = field(default_factory=asyncio.Event)
+    _to_time: asyncio.Event = field(default_factory=asyncio.Event)
     _again: bool = True
     """Whether to sign the newest head again. True at first: others may have waited for it."""
     _quiet: bool = False
@@ -161,6 +163,7 @@ class Heads:
         size = self.keeper.own.size
         if self._waiting is None:
             self._waiting = size, time.monotonic()
+            self._to_time.set()
         self._to_sign.set()
         if following is not None or size - self.keeper.signing.signed_size == MAX_BATCH // 2:
             self.pauses.end()  # of more than a batch only the newest head would be signed
@@ -286,6 +289,9 @@ class Heads:
     async def _bypass_when_late(self) -> None:
         """Bypasses the leader whenever this node's heads wait too long for a certificate."""
         while True:
+            if self._waiting is None:
+                self._to_time.clear()
+                await self._to_time.wait()
             await asyncio.sleep(min(SAVE_S, self.late_s))
             if self._waits_for(self.late_s):
                 self._bypass_leader()
@@ -346,6 +352,7 @@ class Heads:
         if self._uses_leader and self.network.leader() == self.witness.name.partition("/")[2]:
             self._pass_on([SignedHead(certificate.checkpoint, c) for c in certificate.cosignatures])
         self._unsaved = certificate
+        self._to_save.set()
         self._idle_periods, size, own_size = 0, certificate.checkpoint.size, self.keeper.own.size
         if self._waiting is not None and size >= self._waiting[0]:
             self._waiting = (own_size, time.monotonic()) if size < own_size else None
@@ -393,7 +400,9 @@ class Heads:
     async def _save_always(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
+            await self._to_save.wait()
             await asyncio.sleep(SAVE_S)
+            self._to_save.clear()
             if (unsaved := self._unsaved) is not None:
                 seen = dict(self.keeper.suspicions.seen)
                 await loop.run_in_executor(self.threads.signing, self._write, unsaved, seen)

@@ -29,20 +29,18 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Final, Self, TypeAlias
 from urllib.parse import unquote
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
+from twinledger.node.listening.activity import FILES, GLANCE_EVERY_S, Activity
 from twinledger.node.listening.ban_list import Address, BanList, keep_out
 from twinledger.node.listening.channelz import certificates_of
 
-_FILES: Final = Path("/proc/self/fd")
-_LOOK_EVERY_S: Final = 0.05
 _LOOK_SOON_S: Final = 0.01
 """The interval while someone sends too much: a disconnected flooder may be back at once."""
 _PAUSE_FOR_LOOK: Final = 9
@@ -353,7 +351,7 @@ def _duplicate(file: int) -> socket.socket | None:
 
 
 def _open_sockets() -> Iterable[tuple[int, int]]:
-    with os.scandir(_FILES) as files:
+    with os.scandir(FILES) as files:
         for each in files:
             file = int(each.name)
             try:
@@ -386,6 +384,7 @@ class ConnectionWatch:
     ports: Sequence[Port]
     note_flood: Callable[[bytes], str]
     """Called with the certificate of a node that floods; returns its name."""
+    activity: Activity = field(default_factory=Activity)
     _open: dict[str, int] = field(default_factory=dict)
     """The number of connections of each port, by its name."""
     _known: dict[str, int] = field(default_factory=dict)
@@ -427,12 +426,11 @@ class ConnectionWatch:
         connections, loop = OpenConnections(self.ports), asyncio.get_running_loop()
         suspects = set[Address]()
         # Use a separate thread, which never waits behind the requests of clients.
-        with ThreadPoolExecutor(1, "connections") as thread:
+        with ThreadPoolExecutor(1, "connections") as thread, closing(self.activity):
             while True:
-                pause_s = _LOOK_SOON_S if suspects else _LOOK_EVERY_S
-                await asyncio.sleep(max(pause_s, _PAUSE_FOR_LOOK * connections.took_s))
-                previous = frozenset(self._known)
                 try:
+                    await self._pause(thread, connections.took_s, has_suspects=bool(suspects))
+                    previous = frozenset(self._known)
                     current = await loop.run_in_executor(thread, connections.look)
                 except OSError as error:
                     self._note_blind(error)
@@ -458,6 +456,16 @@ class ConnectionWatch:
                 ended.update(each for port in self.ports for each in self._surplus(port, current))
                 if ended:
                     await loop.run_in_executor(thread, _end_all, ended)
+
+    async def _pause(self, thread: Executor, took_s: float, *, has_suspects: bool) -> None:
+        """Waits until the next check: a fixed time while there is trouble, else for activity."""
+        least_s = _PAUSE_FOR_LOOK * took_s
+        if has_suspects or self._kept_out or self._filter_failed or self._blind:
+            await asyncio.sleep(max(least_s, _LOOK_SOON_S if has_suspects else GLANCE_EVERY_S))
+            return
+        if least_s > GLANCE_EVERY_S:
+            await asyncio.sleep(least_s - GLANCE_EVERY_S)
+        await asyncio.get_running_loop().run_in_executor(thread, self.activity.wait)
 
     def _certificates(self, flooding: Iterable[Connection]) -> Mapping[str, bytes]:
         """Returns the certificates of flooding nodes. It is slow, so it skips barred addresses."""

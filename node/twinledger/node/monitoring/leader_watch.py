@@ -24,10 +24,10 @@ from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
+from twinledger.node.rounds import Rounds
 from twinledger.v1.peer_service_pb2 import LeadershipCall
 
 _EVENTS_MAX: Final = 10_000
-_LOOK_S: Final = 0.2
 _OPERATORS_CALL_S: Final = 60.0
 """How long an operator's call lasts."""
 
@@ -186,12 +186,12 @@ class LeaderWatch:
     """The leadership that the operator calls against, and when the call ends."""
     _called_s: float = float("-inf")
 
-    async def run(self) -> None:
-        """Calls `look` regularly until it is cancelled."""
+    async def run(self, rounds: Rounds) -> None:
+        """Calls `look` in every round until it is cancelled."""
         while True:
             if (alarm := self.look()) is not None:
                 await self._share_transaction(alarm)
-            await asyncio.sleep(_LOOK_S)
+            await rounds.next()
 
     def look(self) -> Alarm | None:
         """Checks the leader and repeats this node's call; returns a newly raised alarm."""

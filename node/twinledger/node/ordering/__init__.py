@@ -9,7 +9,7 @@ Read in the order that a transaction travels:
    `screening` has found no private value in it. `lag` says when that needs a newer state.
 2. `pool` holds it; `fair_queue` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block.
-4. `replica` runs the consensus core against the log and the peers.
+4. `replica` runs the consensus core against the log and the peers, and `ticker` gives it time.
 5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
 6. `commit_notifier` wakes the callers who wait for it.
 

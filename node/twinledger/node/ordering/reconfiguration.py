@@ -90,6 +90,13 @@ class Reconfigurer:
     _transfers_tried: int = 0
     _overstayed: int = 0
 
+    @property
+    def is_under_way(self) -> bool:
+        """Whether steps are being counted or a learner catches up, so that `step` is due often."""
+        if not self.replica.leads:
+            return self._overstayed > 0
+        return bool(self._waited or self.replica.core.configuration.learners)
+
     def step(self) -> None:
         """Proposes the next configuration if this node leads and one is due. Called regularly."""
         core, chain = self.replica.core, self.check.chain

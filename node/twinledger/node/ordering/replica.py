@@ -33,6 +33,7 @@ from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.bans import LeaderBans
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
+from twinledger.node.ordering.ticker import Ticker
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.log.store import LogStore
@@ -123,20 +124,23 @@ class Replica:
     _persist_waits: asyncio.Event = field(default_factory=asyncio.Event)
     _leadership: tuple[int, NodeId | None, bool] = (0, None, False)
     _halted: bool = False
+    _ticker: Ticker = field(init=False)
+    _round_trips_due: int = 0
+    """The ticks until the core next gets the round-trip times."""
     bans: LeaderBans = field(default_factory=LeaderBans)
     _fault: asyncio.Future[None] = field(default_factory=asyncio.Future)
 
     def __post_init__(self) -> None:
         self.contact = LeaderContact(_SILENT_HEARTBEATS * self.heartbeat_ticks * self.tick_s)
+        self._ticker = Ticker(self.tick_s, self._tick, lambda: self._guarded(self._ticker.ring))
 
     async def run(self) -> None:
         """Ticks and writes until it is cancelled, or raises an error that must stop the node."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._tick(), name="ticks")
-            group.create_task(self._report_round_trips(), name="distance")
-            group.create_task(self._write(), name="log writer")
-            group.create_task(self._watch_for_faults(), name="faults")
-            self.advance()
+        with self._ticker.running(asyncio.get_running_loop()):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._write(), name="log writer")
+                group.create_task(self._watch_for_faults(), name="faults")
+                self.advance()
 
     @property
     def clock(self) -> Clock:
@@ -220,6 +224,7 @@ class Replica:
 
     def transfer_to(self, node: NodeId) -> None:
         """Begins to hand leadership to a node; raises what Raft.transfer_leadership raises."""
+        self._ticker.catch_up()
         self.core.transfer_leadership(node)
         self.advance()
 
@@ -243,6 +248,7 @@ class Replica:
 
     def read_index(self, context: bytes) -> None:
         """Requests the height from which a read may be served; raises as Raft.read_index does."""
+        self._ticker.catch_up()
         self.core.read_index(context)
         self.advance()
 
@@ -308,11 +314,13 @@ class Replica:
                 self.callbacks.read_answered(read.context, read.index)
             for context in ready.aborted_reads:
                 self.callbacks.read_answered(context, None)
+        self._ticker.wake_after(core.ticks_until_due)
         self._notice_leadership()
 
     def _guarded(self, change: Callable[[], None]) -> None:
         """Changes the core and advances. A fault of the core stops the node, whoever called."""
         try:
+            self._ticker.catch_up()
             change()
             self.advance()
         except Exception as error:  # noqa: BLE001 - passed on to `run`, which it ends
@@ -322,34 +330,18 @@ class Replica:
     async def _watch_for_faults(self) -> None:
         await self._fault
 
-    async def _tick(self) -> None:
-        loop = asyncio.get_running_loop()
-        while True:
-            began_s = loop.time()
-            await asyncio.sleep(self.tick_s)
-            if not self._halted:
-                self.tick(loop.time() - began_s)
-
-    def tick(self, passed_s: float) -> None:
-        """Tells the core that time has passed since the previous tick.
-
-        A late tick counts once: a paused node must not take the pause for silence of the leader.
-        Only a leader makes up for missed ones, as many as lie between two heartbeats. Otherwise a
-        busy event loop would stretch that interval until its followers elect another.
-        """
-        missed = min(int(passed_s / self.tick_s), self.heartbeat_ticks) if self.leads else 0
-        for _ in range(max(1, missed)):
-            self.bans.tick(self.core.leader)
-            self.core.tick()
-        self.advance()
-
-    async def _report_round_trips(self) -> None:
-        while True:
+    def _tick(self) -> None:
+        if self._halted:
+            return
+        self._round_trips_due -= 1
+        if self._round_trips_due <= 0:
+            self._round_trips_due = int(_ROUND_TRIPS_EVERY_S / self.tick_s)
             seconds = self.transport.round_trips()
             self.core.set_round_trips(
                 {node: math.ceil(each / self.tick_s) for node, each in seconds.items()}
             )
-            await asyncio.sleep(_ROUND_TRIPS_EVERY_S)
+        self.bans.tick(self.core.leader)
+        self.core.tick()
 
     async def _write(self) -> None:
         loop = asyncio.get_running_loop()

@@ -18,6 +18,7 @@ from typing import Final
 
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.rounds import Rounds
 from twinledger.node.snapshots.archive import Archive
 from twinledger.storage.chain.store import ChainSnapshot
 from twinledger.storage.disk.failure import OutOfFiles
@@ -71,14 +72,17 @@ class SnapshotTaker:
     _remembered: range = range(0)
     """The blocks whose transactions could still be resubmitted, as last computed."""
 
-    async def run(self) -> None:
-        """Calls `look` a few times a second until it is cancelled."""
+    async def run(self, rounds: Rounds) -> None:
+        """Calls `look` in every round until it is cancelled."""
         while True:
+            oldest = self.stores.log.oldest
             try:
                 await self.look()
             except OutOfFiles as failure:  # nothing depends on this snapshot: retry later
                 logger.warning("cannot take a snapshot", extra={"reason": failure.sentence})
-            await asyncio.sleep(0.2)
+            if oldest != self.stores.log.oldest:
+                rounds.stir()  # there may be more to prune
+            await rounds.next()
 
     async def look(self) -> None:
         """Takes a snapshot if one is due, offers the newest once certified, and prunes."""
