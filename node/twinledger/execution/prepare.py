@@ -6,6 +6,7 @@ threads before the block is executed, or at admission long before there is a blo
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.compiled import offer_interpreter_lock
@@ -39,14 +40,36 @@ class Prepared:
 
 def prepare(raw: bytes, limits: Limits, chain_id: bytes) -> Prepared:
     """Parses a transaction and checks its chain and signatures. No bytes make it raise."""
+    return _verified(_parsed(raw, limits), chain_id)
+
+
+def prepare_all(raws: Sequence[bytes], limits: Limits, chain_id: bytes) -> list[Prepared]:
+    """Returns the result of `prepare` for each transaction.
+
+    All are parsed before any is verified. A signature check hands the interpreter to other threads
+    and displaces the parser from the processor's caches, so alternating the two makes both slower.
+    """
+    parsed = [_parsed(raw, limits) for raw in raws]
+    return [_verified(each, chain_id) for each in parsed]
+
+
+def _parsed(raw: bytes, limits: Limits) -> Prepared:
     offer_interpreter_lock()
     transaction = attempt(read_transaction, raw, limits)
     if isinstance(transaction, LedgerError):
         return Prepared(raw, None, _without_traceback(transaction), limits)
-    refusal = attempt(_check, transaction, chain_id)
-    if refusal is not None:
-        return Prepared(raw, transaction, _without_traceback(refusal), limits)
     return Prepared(raw, transaction, None, limits)
+
+
+def _verified(parsed: Prepared, chain_id: bytes) -> Prepared:
+    transaction = parsed.transaction
+    if transaction is None:
+        return parsed
+    offer_interpreter_lock()
+    refusal = attempt(_check, transaction, chain_id)
+    if refusal is None:
+        return parsed
+    return Prepared(parsed.raw, transaction, _without_traceback(refusal), parsed.limits)
 
 
 def _without_traceback(error: LedgerError) -> LedgerError:

@@ -681,7 +681,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (Configuration, "decode"),
         (Consortium, "decode"),
         (tomllib, "loads"),
-        (preparation, "prepare"),
+        (preparation, "prepare_all"),
         (trust, "read_genesis"),
         (verify, "head_from_genesis"),
     ):

@@ -11,6 +11,7 @@ from collections import OrderedDict, defaultdict
 from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 PIECE: Final = 100
@@ -95,6 +96,27 @@ class FairQueue(Generic[Item]):
         party.waiting[account.member].credit -= cost
         self.remove(account, item)
 
+    def drain(self, cost: Callable[[Item], int]) -> Iterator[Item]:
+        """Yields the items in turn, and takes each when the next is requested.
+
+        So the item at which the caller stops stays queued. The queue must not be changed meanwhile.
+        """
+        while self._parties:
+            party = self._first(self._parties)
+            member = self._first(party.waiting)
+            items = member.waiting
+            while items and party.credit > 0 and member.credit > 0:
+                item = next(iter(items))
+                yield item
+                del items[item]
+                charged = cost(item)
+                party.credit -= charged
+                member.credit -= charged
+            if not items:
+                party.waiting.popitem(last=False)
+            if not party.waiting:
+                self._parties.popitem(last=False)
+
     def charge(self, account: Account, cost: int) -> None:
         """Charges a cost that became known after its item was taken, to those who still wait."""
         if (party := self._parties.get(account.party)) is not None:
@@ -147,9 +169,10 @@ class Line:
             yield
 
 
-async def in_pieces(items: Iterable[Element], size: int = PIECE) -> AsyncIterator[Element]:
-    """Yields the items, and lets the event loop run other tasks after every `size` of them."""
-    for number, item in enumerate(items, 1):
-        yield item
-        if number % size == 0:
+async def in_pieces(items: Iterable[Element], size: int = PIECE) -> AsyncIterator[list[Element]]:
+    """Yields `size` items at a time, and lets the event loop run other tasks after a full piece."""
+    rest = iter(items)
+    while piece := list(islice(rest, size)):
+        yield piece
+        if len(piece) == size:
             await asyncio.sleep(0)

@@ -21,6 +21,7 @@ its signature check is bounded and shared like what waits for a block.
 import heapq
 import itertools
 import time
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -114,6 +115,44 @@ class Pending(NamedTuple):
 
 
 @dataclass(slots=True)
+class _Use:
+    """The parts of the pool that are in use.
+
+    Hundreds of transactions of one account come and go between two questions for room. So their
+    parts are summed by account, and added to the shares only when those are read.
+
+    Attributes:
+        total: The sum of all parts.
+        latest_parts: For accounts that use a part, the part that their latest transaction needed.
+            Current only after `shares` was called.
+    """
+
+    total: int = 0
+    latest_parts: dict[Account, int] = field(default_factory=dict)
+    _shares: dict[Hashable, int] = field(default_factory=dict)
+    _changes: defaultdict[Account, int] = field(default_factory=lambda: defaultdict(int))
+
+    def add(self, account: Account, part: int) -> None:
+        """Adds a part, which may be negative, to an account's use."""
+        self.total += part
+        self._changes[account] += part
+
+    def shares(self) -> dict[Hashable, int]:
+        """Returns the parts in use: per party, per identity, and for both per forwarding node."""
+        shares = self._shares
+        while self._changes:
+            account, part = self._changes.popitem()
+            for user in (account.party, _of_node(account), account[:2], account):
+                if share := shares.get(user, 0) + part:
+                    shares[user] = share
+                else:
+                    shares.pop(user, None)
+            if account not in shares:
+                self.latest_parts.pop(account, None)
+        return shares
+
+
+@dataclass(slots=True)
 class Pool:
     """The pending transactions, in the order of arrival."""
 
@@ -127,12 +166,7 @@ class Pool:
     _ids: dict[bytes, TransactionId] = field(default_factory=dict)
     """The ids of the pending transactions, by their bytes."""
     _numbers: Iterator[int] = field(default_factory=itertools.count)
-    _used: dict[Hashable, int] = field(default_factory=dict)
-    """The parts in use: per party, per identity, and for each of these per forwarding node. The
-    total is under the key ().
-    """
-    _latest_parts: dict[Account, int] = field(default_factory=dict)
-    """For accounts that use a part, the part that their latest transaction needed."""
+    _use: _Use = field(default_factory=_Use)
     _by_expiry: list[tuple[int, TransactionId]] = field(default_factory=list)
     """A heap. Settled transactions stay in it until they make up half of it."""
     _unhanded: FairQueue[TransactionId] = field(default_factory=lambda: FairQueue(_TURN))
@@ -180,29 +214,30 @@ class Pool:
         Their work is not known before they are parsed. In a crowded pool each is taken to need as
         much as the account's latest, or costly ones would be parsed only to be refused.
         """
-        is_crowded = self._used.get((), 0) >= _CROWDED
-        least = self._latest_parts.get(account, 0) if is_crowded else 0
-        parts, total = list[int](), 0
-        if self._is_next(account):
-            for raw in raws:
-                part = max(least, self._part(len(raw), 0))
-                if not self._has_room(account, part, total):
-                    break
-                parts.append(part)
-                total += part
-        if total:
+        if not self._is_next(account):
+            return []
+        is_crowded = self._use.total >= _CROWDED and account in self._use.shares()
+        least = self._use.latest_parts.get(account, 0) if is_crowded else 0
+        least, max_bytes = max(least, self._part(0, 0)), self.max_bytes
+        parts = [max(least, _WHOLE * size // max_bytes) for size in map(len, raws)]
+        before = [0, *itertools.accumulate(parts)]
+        # No transaction has room once an earlier one has none.
+        count = bisect_left(
+            range(len(parts)), True, key=lambda n: not self._has_room(account, parts[n], before[n])
+        )
+        if count:
             self._leave_line(account)
-            self._use(account, total)
-        return parts
+            self._use.add(account, before[count])
+        return parts[:count]
 
     def release(self, account: Account, reserved: int) -> None:
         """Frees room that `reserve` gave to an account."""
         if reserved:
-            self._use(account, -reserved)
+            self._use.add(account, -reserved)
 
     def refuse(self, account: Account) -> LedgerError:
         """Returns POOL_FULL with a retry delay, and puts a node that has nothing here in line."""
-        if _of_node(account) not in self._used:
+        if _of_node(account) not in self._use.shares():
             self._next.setdefault(account.party, {})[account.through] = self.now_s() + _NEXT_S
         detail = (
             f"{len(self._pending)} transactions of {self.total_bytes} bytes wait here, and"
@@ -229,41 +264,51 @@ class Pool:
         """
         if transaction_id in self._pending:
             return
-        part = self._part(len(raw), work)
+        size, use = len(raw), self._use
+        part = self._part(size, work)
         if part > reserved:
             if not self._is_next(account) or not self._has_room(account, part):
-                if account in self._used:
-                    self._latest_parts[account] = part
+                if account in use.shares():
+                    use.latest_parts[account] = part
                 raise self.refuse(account)
             self._leave_line(account)
-        self._latest_parts[account] = part
-        now_s, backlog_s = self.now_s(), _ORDERED_S * self._used.get((), 0) / _WHOLE
-        arrival = (
-            now_s,
-            backlog_s,
+        use.latest_parts[account] = part
+        self._pending[transaction_id] = Pending(
+            transaction_id,
+            raw,
+            expires_at_us,
+            work,
+            account,
+            part,
+            self.now_s(),
+            _ORDERED_S * use.total / _WHOLE,
             None,
             next(self._numbers),
             self._rule_costs.totals(account.party),
         )
-        pending = Pending(transaction_id, raw, expires_at_us, work, account, part, *arrival)
-        self._pending[transaction_id] = pending
         self._ids[raw] = transaction_id
-        self._count(pending, 1)
+        use.add(account, part)
+        self.total_bytes += size
+        self.total_work += work
         (self._refused if account in self._refused else self._unhanded).add(account, transaction_id)
         heapq.heappush(self._by_expiry, (expires_at_us, transaction_id))
 
-    def remove(self, transaction_id: TransactionId) -> None:
-        """Removes a settled transaction."""
-        pending = self._pending.pop(transaction_id, None)
-        if pending is None:
-            return
-        self._ids.pop(pending.raw, None)
-        self._count(pending, -1)
-        self._unhanded.remove(pending.account, transaction_id)
-        self._refused.remove(pending.account, transaction_id)
+    def remove(self, *transaction_ids: TransactionId) -> list[Pending]:
+        """Removes settled transactions, and returns those that were pending."""
+        pop = self._pending.pop
+        removed = [pending for each in transaction_ids if (pending := pop(each, None))]
+        for pending in removed:
+            self._ids.pop(pending.raw, None)
+            self._use.add(pending.account, -pending.part)
+            self.total_bytes -= len(pending.raw)
+            self.total_work -= pending.work
+        for queue in filter(None, (self._unhanded, self._refused)):
+            for pending in removed:
+                queue.remove(pending.account, pending.id)
         if len(self._by_expiry) > 2 * len(self._pending):
             self._by_expiry = [(each.expires_at_us, each.id) for each in self._pending.values()]
             heapq.heapify(self._by_expiry)
+        return removed
 
     def follow(self, leadership: tuple[int, str] | None) -> None:
         """Records the current leadership. After a change, all transactions are queued again."""
@@ -286,13 +331,11 @@ class Pool:
         keep their order. Returns at least one if any is waiting, however large.
         """
         taken, size, work = list[Pending](), 0, 0
-        while self._unhanded:
-            pending = self._pending[self._unhanded.next()]
+        for pending in self._drain(self._unhanded):
             size += len(pending.raw)
             work += self.expected_work(pending)
             if taken and (len(taken) >= max_transactions or size > max_bytes or work > max_work):
                 break
-            self._unhanded.take(pending.account, pending.id, pending.part)
             taken.append(pending)
         return taken
 
@@ -348,12 +391,10 @@ class Pool:
         At least one if any is held back, however large.
         """
         count, size = 0, 0
-        while self._refused and count < max_transactions:
-            pending = self._pending[self._refused.next()]
+        for pending in self._drain(self._refused):
             size += len(pending.raw)
-            if count and size > max_bytes:
+            if count >= max_transactions or (count and size > max_bytes):
                 break
-            self._refused.take(pending.account, pending.id, pending.part)
             self._unhanded.add(pending.account, pending.id)
             count += 1
         return count
@@ -379,6 +420,11 @@ class Pool:
             if pending is not None:
                 self.remove(transaction_id)
                 yield pending
+
+    def _drain(self, queue: FairQueue[TransactionId]) -> Iterator[Pending]:
+        """Yields the transactions of a queue as `FairQueue.drain` does, and charges their parts."""
+        pending = self._pending
+        return map(pending.__getitem__, queue.drain(lambda each: pending[each].part))
 
     def _by_account(
         self, transaction_ids: Iterable[TransactionId]
@@ -428,28 +474,13 @@ class Pool:
         that has nothing here, however greedy the others are (Choudhury and Hahne, "Dynamic queue
         length thresholds", 1998).
         """
-        used = self._used.get
-        free, of_party = _WHOLE - used((), 0) - before, used(account.party, 0) + before
+        used = self._use.shares().get
+        free, of_party = _WHOLE - self._use.total - before, used(account.party, 0) + before
         if not of_party:
             return free >= _WHOLE // self.max_transactions
         left_to_party = free - of_party - 2 * part
         left_to_identity = left_to_party - used(account[:2], 0) - before - part
         return used(account, 0) + before + part <= left_to_identity
-
-    def _count(self, pending: Pending, sign: int) -> None:
-        self._use(pending.account, sign * pending.part)
-        self.total_bytes += sign * len(pending.raw)
-        self.total_work += sign * pending.work
-
-    def _use(self, account: Account, part: int) -> None:
-        used = self._used
-        for user in ((), account.party, _of_node(account), account[:2], account):
-            if total := used.get(user, 0) + part:
-                used[user] = total
-            else:
-                del used[user]
-        if not total:
-            self._latest_parts.pop(account, None)
 
 
 def _of_node(account: Account) -> Hashable:

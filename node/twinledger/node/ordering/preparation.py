@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Final
 from weakref import ref
 
-from twinledger.execution.prepare import Prepared, prepare
+from twinledger.execution.prepare import Prepared, prepare_all
 from twinledger.ledger.limits import Limits
 from twinledger.node.ordering.fair_queue import Account, FairQueue
 
@@ -70,8 +70,15 @@ def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
         yield chunk
 
 
-def _prepare_all(raws: Sequence[bytes], limits: Limits, chain_id: bytes) -> list[Prepared]:
-    return [prepare(raw, limits, chain_id) for raw in raws]
+def _futures(begun: Iterable[Begun]) -> Iterable[Future[list[Prepared]]]:
+    """Returns the futures of transactions, each once and in order."""
+    return dict(begun)
+
+
+def _results(begun: Sequence[Begun]) -> list[Prepared]:
+    """Returns the prepared transactions, blocking as needed."""
+    chunks = {future: future.result() for future in _futures(begun)}
+    return [chunks[future][position] for future, position in begun]
 
 
 @dataclass(slots=True)
@@ -103,16 +110,17 @@ class Preparation:
         """
         wanted = list(raws)
         with self._lock:
-            fresh = [raw for raw in dict.fromkeys(wanted) if not self._knows(raw)]
+            kept, queued = self._kept, self._begun
+            fresh = [raw for raw in dict.fromkeys(wanted) if raw not in kept and raw not in queued]
             if len(fresh) <= MAX_INLINE and sum(map(len, fresh)) <= MAX_INLINE_BYTES:
                 self._prepare_here(fresh)
             else:
                 limits = self.limits()
                 for chunk in _chunks(fresh):
                     self._start_chunk(_Chunk(chunk, limits, account))
-            begun = [self._kept.get(raw) or self._begun[raw] for raw in wanted]
-            if account == BLOCKS:
-                self._prioritize(future for future, _ in begun)
+            begun = [kept.get(raw) or queued[raw] for raw in wanted]
+            if account == BLOCKS and self._waiting:
+                self._prioritize(_futures(begun))
             self._evict()
         return begun
 
@@ -125,7 +133,7 @@ class Preparation:
         size.
         """
         with self._lock:
-            futures = {future for future, _ in begun}
+            futures = _futures(begun)
             chunks = [ref(self._waiting[future]) for future in futures if future in self._waiting]
             self._count(chunks, 1)
         del begun, futures
@@ -140,35 +148,32 @@ class Preparation:
         # Keep the handles until all are done: large transactions evict each other from the cache,
         # and the event loop must not block on a thread.
         begun = self.start(raws, account)
-        futures = [each for each in dict.fromkeys(each for each, _ in begun) if not each.done()]
+        futures = [each for each in _futures(begun) if not each.done()]
         if futures:
             with self.awaited(begun):
                 for future in reversed(futures):  # the last first, to be woken only once
                     if not future.done():
                         # Other callers and execution may wait for it too, so do not cancel it.
                         await asyncio.shield(asyncio.wrap_future(future))
-        return [future.result()[position] for future, position in begun]
+        return _results(begun)
 
     def collect(self, raws: Iterable[bytes]) -> list[Prepared]:
         """Returns the prepared transactions, blocking as needed. Not for the event loop."""
-        return [future.result()[position] for future, position in self.start(raws)]
+        return _results(self.start(raws))
 
     def forget(self, raws: Iterable[bytes]) -> None:
         """Drops transactions whose block has been executed, or which nobody will propose."""
         with self._lock:
             for raw in raws:
                 self._begun.pop(raw, None)
-                if raw in self._kept:
-                    self._drop(raw)
-
-    def _knows(self, raw: bytes) -> bool:
-        return raw in self._kept or raw in self._begun
+                if self._kept.pop(raw, None):
+                    self._kept_bytes -= READ_FACTOR * len(raw)
 
     def _prepare_here(self, fresh: list[bytes]) -> None:
         for raw in fresh:
             done: Future[list[Prepared]] = Future()
-            done.set_result(_prepare_all([raw], self.limits(), self.chain_id))
-            self._keep(raw, done, 0)
+            done.set_result(prepare_all((raw,), self.limits(), self.chain_id))
+            self._keep({raw: (done, 0)})
 
     def _start_chunk(self, chunk: _Chunk) -> None:
         self._waiting[chunk.prepared] = chunk
@@ -190,12 +195,11 @@ class Preparation:
         self._turns.remove(chunk.account, chunk)
         self._end_waiting(chunk)
 
-    def _end_waiting(self, chunk: _Chunk) -> list[bytes]:
+    def _end_waiting(self, chunk: _Chunk) -> dict[bytes, Begun]:
         """Dequeues and returns the transactions of a chunk that have not been dropped meanwhile."""
-        own = [raw for raw in chunk.raws if self._begun.get(raw, (None,))[0] is chunk.prepared]
-        for raw in own:
-            del self._begun[raw]
-        return own
+        queued, future = self._begun, chunk.prepared
+        own = [raw for raw in chunk.raws if raw in queued and queued[raw][0] is future]
+        return {raw: queued.pop(raw) for raw in own}
 
     def _prioritize(self, futures: Iterable[Future[list[Prepared]]]) -> None:
         """Gives queued chunks the priority of blocks, because a block needs their transactions."""
@@ -214,26 +218,21 @@ class Preparation:
                 return
             chunk = self._turns.next()
             del self._waiting[chunk.prepared]
-            positions = {raw: position for position, raw in enumerate(chunk.raws)}
-            for raw in self._end_waiting(chunk):
-                self._keep(raw, chunk.prepared, positions[raw])
+            self._keep(self._end_waiting(chunk))
             self._evict()
-            cost = sum(_CHECK_BYTES + len(raw) for raw in chunk.raws)
+            cost = _CHECK_BYTES * len(chunk.raws) + sum(map(len, chunk.raws))
             self._turns.take(chunk.account, chunk, 0 if chunk.account == BLOCKS else cost)
         try:
-            chunk.prepared.set_result(_prepare_all(chunk.raws, chunk.limits, self.chain_id))
+            chunk.prepared.set_result(prepare_all(chunk.raws, chunk.limits, self.chain_id))
         except BaseException as error:  # passed on to those who wait for the chunk
             chunk.prepared.set_exception(error)
             raise
 
-    def _keep(self, raw: bytes, future: Future[list[Prepared]], position: int) -> None:
-        self._kept[raw] = (future, position)
-        self._kept_bytes += READ_FACTOR * len(raw)
+    def _keep(self, begun: dict[bytes, Begun]) -> None:
+        self._kept.update(begun)
+        self._kept_bytes += READ_FACTOR * sum(map(len, begun))
 
     def _evict(self) -> None:
         while self._kept_bytes > MAX_KEPT_BYTES:
-            self._drop(next(iter(self._kept)))
-
-    def _drop(self, raw: bytes) -> None:
-        del self._kept[raw]
-        self._kept_bytes -= READ_FACTOR * len(raw)
+            raw, _ = self._kept.popitem(last=False)
+            self._kept_bytes -= READ_FACTOR * len(raw)

@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
-from typing import Final, NamedTuple, cast
+from typing import Final, cast
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import IdentityRecord
@@ -27,6 +27,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.receipt import Receipt, Refusal, refusals_by_index
 from twinledger.ledger.roles import Role
+from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account, Line, in_pieces
@@ -144,15 +145,41 @@ Outcome = Settled | Expired | LedgerError
 SubmissionStatus = Settled | Expired | Waiting
 _WAITING: Final = Waiting()
 _Submitted = tuple[TransactionId, SubmissionStatus | Location | LedgerError]
-_Reserved = tuple[Account | None, int]
-"""The caller that reserved room for a transaction, and the part that it reserved."""
 
 
-class _NextBlock(NamedTuple):
-    """The time and the limits by which the next block would judge transactions."""
+@dataclass(slots=True)
+class _NextBlock:
+    """How the next block would judge transactions. It is valid for one turn of the event loop.
+
+    Attributes:
+        time_us: The block's time.
+        limits: The limits in force.
+        state: The newest state.
+        exposing: The refusals of the screening.
+        follower: The node that forwarded the transactions, if any.
+    """
 
     time_us: int
     limits: Limits
+    state: StateView
+    exposing: Refusals
+    follower: NodeId | None
+    _records: dict[IdentityName, IdentityRecord] = field(default_factory=dict)
+    _accounts: dict[IdentityName, Account] = field(default_factory=dict)
+
+    def check(self, transaction: Transaction) -> Account:
+        """Raises if a transaction is not fit for the block; returns its first author's account.
+
+        An identity has separate room per forwarding node. Otherwise filling one node would keep the
+        leader from accepting what the others forward, and they would blame the leader.
+        """
+        check_time(transaction, self.time_us, self.limits)
+        author = check_signers(transaction, self.state, self.time_us, self._records)[0]
+        if transaction.id in self.exposing:
+            raise self.exposing[transaction.id]
+        if author.identity not in self._accounts:
+            self._accounts[author.identity] = _account(author, self.follower)
+        return self._accounts[author.identity]
 
 
 @dataclass(slots=True, kw_only=True)
@@ -208,9 +235,7 @@ class Submission:
             self.pool.release(caller, sum(held))
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
-            raw
-            for raw, (_, status) in zip(raws, statuses, strict=True)
-            if not isinstance(status, Waiting)
+            [raw for raw, (_, status) in zip(raws, statuses, strict=True) if status is not _WAITING]
         )
         if is_busy and len(statuses) == 1 and statuses[0][1] is _WAITING:
             self.proposer.burst.arrived()
@@ -227,13 +252,10 @@ class Submission:
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):
                     await asyncio.sleep(0)
-            piece, block = prepared[begin : begin + ADMITTED_AT_ONCE], self._next_block()
+            piece = prepared[begin : begin + ADMITTED_AT_ONCE]
             parts = [held.popleft() for _ in piece]
             self.pool.release(caller, sum(parts))
-            statuses += [
-                self._submit_one(each, locations, block, exposing, (caller, part))
-                for each, part in zip(piece, parts, strict=True)
-            ]
+            statuses += self._submit_piece(piece, locations, exposing, caller, parts)
             self.screening.admitted(screened_at)
         # The first may have left the pool meanwhile, before their caller could subscribe.
         for position, (each, status) in enumerate(statuses):
@@ -264,14 +286,16 @@ class Submission:
         refusals = list[tuple[int, LedgerError]]()
         async with self._locating.following(_ids(prepared)) as locations:
             exposing = await self.screening.refusals(_new(prepared, locations), follower)
-            block = self._next_block()
-            async for position, item in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
-                try:
-                    transaction = _parsed(item)
-                    if (locations.get(transaction.id) or self._unordered(transaction.id)) is None:
-                        self._add(transaction, self._check(transaction, block, exposing), follower)
-                except LedgerError as error:
-                    refusals.append((position, error.with_traceback(None)))
+            async for piece in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
+                block = self._next_block(exposing, follower)
+                for position, item in piece:
+                    try:
+                        each = _parsed(item)
+                        if (locations.get(each.id) or self._unordered(each.id)) is None:
+                            account = block.check(each)
+                            self.pool.add(each.id, each.raw, each.expires_at_us, each.work, account)
+                    except LedgerError as error:
+                        refusals.append((position, error.with_traceback(None)))
         self.preparation.forget(raws[position] for position, _ in refusals)
         self.proposer.wake()
         return refusals
@@ -312,21 +336,33 @@ class Submission:
         self.block_time_us = header.time_us
         self._locating.executed(header.height, execution.consumed)
         self.screening.executed(execution)
-        async for pending in in_pieces(self.pool.expired(header.time_us)):
-            self._settle(pending, Expired())
+        async for expired in in_pieces(self.pool.expired(header.time_us)):
+            for pending in expired:
+                self._settle(pending, Expired())
         refusals = refusals_by_index(execution.refusals)
-        async for transaction_id, index in in_pieces(execution.consumed):
-            reasons, waiting = refusals.pop(index, ()), self.pool.get(transaction_id)
-            if waiting is None or not self.notifier.is_awaited(transaction_id):
-                self.pool.remove(transaction_id)  # another node's client waits for it, if any
-                continue
-            receipt = execution.receipts[index]
-            outcome = Settled.of(header.height, index, header.time_us, receipt, reasons)
-            self._settle(waiting, outcome)
-        async for refusal, *_ in in_pieces(refusals.values()):
-            self._refuse_copy(execution.transactions[refusal.index], refusal, header.height)
+        async for consumed in in_pieces(execution.consumed):
+            self._settle_consumed(execution, dict(consumed), refusals)
+        uncounted = refusals.keys() - dict(execution.consumed).values() if refusals else ()
+        async for indexes in in_pieces(sorted(uncounted)):
+            for index in indexes:
+                self._refuse_copy(execution.transactions[index], refusals[index][0], header.height)
         self.pool.left_over(execution.left_over)
         self.pool.executed((_account(each.author), each.own, each.rules) for each in execution.work)
+
+    def _settle_consumed(
+        self,
+        execution: Execution,
+        indexes: dict[TransactionId, int],
+        refusals: dict[int, list[Refusal]],
+    ) -> None:
+        """Settles the transactions at these positions of a block, which used up their ids."""
+        height, time_us = execution.header.height, execution.header.time_us
+        for pending in self.pool.remove(*indexes):
+            if self.notifier.is_awaited(pending.id):  # or a client of another node waits for it
+                index = indexes[pending.id]
+                receipt, reasons = execution.receipts[index], refusals.get(index, ())
+                outcome = Settled.of(height, index, time_us, receipt, reasons)
+                self.notifier.settle(pending.id, outcome)
 
     def _refuse_copy(self, raw: bytes, refusal: Refusal, height: int) -> None:
         """Handles a transaction that did not count in a block: gives up if ours has the same bytes.
@@ -349,92 +385,74 @@ class Submission:
         await self.screening.refuse_exposing(refused)
         refused = [pending for pending in refused if pending.id in self.pool]
         prepared = await self.preparation.prepared([pending.raw for pending in refused], _REFUSED)
-        block = self._next_block()
-        async for pending, item in in_pieces(zip(refused, prepared, strict=True)):
-            try:
-                self._check(_parsed(item), block, {})
-            except LedgerError as error:
-                self.preparation.forget([pending.raw])
-                if pending.id in self.pool:
-                    self._give_up(pending, f"the leader refused it: {error.summary}".rstrip("."))
+        async for piece in in_pieces(zip(refused, prepared, strict=True)):
+            block = self._next_block({})
+            for pending, item in piece:
+                try:
+                    block.check(_parsed(item))
+                except LedgerError as error:
+                    self.preparation.forget([pending.raw])
+                    if pending.id in self.pool:
+                        why = f"the leader refused it: {error.summary}".rstrip(".")
+                        self._give_up(pending, why)
 
-    def _submit_one(
+    def _submit_piece(
         self,
-        prepared: Prepared,
+        piece: Sequence[Prepared],
         locations: Locations,
-        block: _NextBlock,
         exposing: Refusals,
-        reserved: _Reserved,
-    ) -> _Submitted:
-        transaction = prepared.transaction
-        if transaction is None or prepared.error is not None:
-            error = cast("LedgerError", prepared.error).with_traceback(None)
-            return transaction.id if transaction else TransactionId(b""), error
-        try:
-            status = locations.get(transaction.id) or self._unordered(transaction.id)
-            return transaction.id, status or self._admit(transaction, block, exposing, reserved)
-        except LedgerError as refusal:
-            # A block that was stored a moment ago may hold it, and have changed its author's key.
-            return transaction.id, self.chain.location(transaction.id) or refusal.with_traceback(
-                None
-            )
+        caller: Account,
+        parts: Sequence[int],
+    ) -> list[_Submitted]:
+        """Admits transactions for which a caller has just released these parts of the pool."""
+        statuses, block, refusal = list[_Submitted](), self._next_block(exposing), self.refusing()
+        for prepared, part in zip(piece, parts, strict=True):
+            each = prepared.transaction
+            if each is None or prepared.error is not None:
+                error = cast("LedgerError", prepared.error).with_traceback(None)
+                statuses.append((each.id if each else TransactionId(b""), error))
+            else:
+                known = locations.get(each.id) or self._unordered(each.id)
+                statuses.append((each.id, known or self._admit(each, block, refusal, caller, part)))
+        return statuses
 
     def _admit(
-        self, transaction: Transaction, block: _NextBlock, exposing: Refusals, reserved: _Reserved
-    ) -> Waiting | Expired:
+        self,
+        transaction: Transaction,
+        block: _NextBlock,
+        refusal: LedgerError | None,
+        caller: Account,
+        part: int,
+    ) -> Waiting | Expired | Location | LedgerError:
         """Admits a transaction that is in no block, unless it has expired by block time.
 
         A client that sent it to another node earlier can be sure of its expiry only by block time.
         If only the clock says so this node refuses it, but it may still be in a block that is yet
-        to come.
+        to come. `refusal` says why nothing is accepted now, if so.
         """
-        if self._complete_from_us <= transaction.expires_at_us < self.block_time_us:
+        expires_at_us = transaction.expires_at_us
+        if self._complete_from_us <= expires_at_us < self.block_time_us:
             return Expired()
-        refusal = self.refusing()
-        if refusal is not None:
-            raise refusal
-        self._add(transaction, self._check(transaction, block, exposing), None, reserved)
-        return _WAITING
+        if refusal is None:
+            try:
+                account = block.check(transaction)
+                raw, reserved = transaction.raw, part if account == caller else 0
+                self.pool.add(
+                    transaction.id, raw, expires_at_us, transaction.work, account, reserved
+                )
+            except LedgerError as error:
+                refusal = error.with_traceback(None)
+            else:
+                return _WAITING
+        # A block that was stored a moment ago may hold it, and have changed its author's key.
+        return self.chain.location(transaction.id) or refusal
 
-    def _next_block(self) -> _NextBlock:
+    def _next_block(self, exposing: Refusals, follower: NodeId | None = None) -> _NextBlock:
         replica = self.proposer.replica
         # A leader may date its blocks by another node's clock, minutes behind its own time.
         next_us = replica.block_time_us() if replica.leads else None
-        return _NextBlock(next_us or replica.clock.now_us(), self.limits())
-
-    def _check(
-        self, transaction: Transaction, block: _NextBlock, exposing: Refusals
-    ) -> IdentityRecord:
-        """Raises if the transaction is not fit for a block now; returns its first author."""
-        latest = max(block.time_us, self.block_time_us)
-        check_time(transaction, latest, block.limits)
-        author = check_signers(transaction, self.chain.newest, latest)[0]
-        if transaction.id in exposing:
-            raise exposing[transaction.id]
-        return author
-
-    def _add(
-        self,
-        transaction: Transaction,
-        author: IdentityRecord,
-        follower: NodeId | None,
-        reserved: _Reserved = (None, 0),
-    ) -> None:
-        """Adds a transaction to the pool, on the account of its first author.
-
-        An identity has separate room per forwarding node. Otherwise filling one node would keep the
-        leader from accepting what the others forward, and they would blame the leader.
-        """
-        account = _account(author, follower)
-        caller, part = reserved
-        self.pool.add(
-            transaction.id,
-            transaction.raw,
-            transaction.expires_at_us,
-            transaction.work,
-            account,
-            part if caller == account else 0,
-        )
+        time_us = max(next_us or replica.clock.now_us(), self.block_time_us)
+        return _NextBlock(time_us, self.limits(), self.chain.newest, exposing, follower)
 
     def _give_up(self, pending: Pending, why: str) -> None:
         """Drops a pending transaction with an unknown outcome: other nodes may still order it."""

@@ -22,7 +22,7 @@ from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
-from twinledger.node.services.rendering import block_message, status_message
+from twinledger.node.services.rendering import block_message, render_status
 from twinledger.node.services.simulating import simulate
 from twinledger.storage.chain.past import height_at
 from twinledger.storage.chain.records import Location
@@ -224,19 +224,24 @@ class LedgerService:
         """Returns the response with these results. A shared error is rendered once."""
         response = pb.SubmitStreamResponse()
         add, errors = response.results.add, dict[LedgerError, pb.Error]()
+        certified_height, reader = self.notifier.certified_height, caller.record
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
                 if outcome not in errors:
                     errors[outcome] = error_message(outcome)
                 add(sequence=sequence, error=errors[outcome])
             else:
-                add(sequence=sequence, status=self._status(caller, transaction_id, outcome))
+                result = add()
+                result.sequence = sequence
+                render_status(result.status, transaction_id, outcome, certified_height, reader)
         return response
 
     def _status(
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
-        return status_message(transaction_id, status, self.notifier.certified_height, caller.record)
+        message, certified_height = pb.TransactionStatus(), self.notifier.certified_height
+        render_status(message, transaction_id, status, certified_height, caller.record)
+        return message
 
 
 def _evidence_response(local: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:

@@ -35,25 +35,28 @@ _SECTIONS: Final = {
 }
 
 
-def status_message(
+def render_status(
+    status: ledger_service_pb2.TransactionStatus,
     transaction_id: TransactionId,
     submitted: SubmissionStatus | None,
     certified_height: int,
     reader: IdentityRecord,
-) -> ledger_service_pb2.TransactionStatus:
-    """Renders a transaction's status for a reader. `submitted` is None if it is not known here."""
-    status = ledger_service_pb2.TransactionStatus(transaction_id=transaction_id)
+) -> None:
+    """Renders a transaction's status for a reader. `submitted` is None if it is not known here.
+
+    It fills `status` inside its response: building and copying a message costs as much again.
+    """
+    status.transaction_id = transaction_id
     match submitted:
-        case None:
-            status.stage = ledger_service_pb2.STAGE_UNKNOWN
+        case Settled():
+            status.stage = _settled_stage(submitted, certified_height)
+            render_receipt(status.receipt, submitted, reader)
         case Waiting():
             status.stage = ledger_service_pb2.STAGE_PENDING
         case Expired():
             status.stage = ledger_service_pb2.STAGE_EXPIRED
-        case Settled():
-            status.stage = _settled_stage(submitted, certified_height)
-            status.receipt.CopyFrom(receipt_message(submitted, reader))
-    return status
+        case None:
+            status.stage = ledger_service_pb2.STAGE_UNKNOWN
 
 
 def _settled_stage(settled: Settled, certified_height: int) -> ledger_service_pb2.Stage.ValueType:
@@ -64,32 +67,31 @@ def _settled_stage(settled: Settled, certified_height: int) -> ledger_service_pb
     return ledger_service_pb2.STAGE_COMMITTED
 
 
-def receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Receipt:
-    """Renders a receipt, with the detail of a refusal if the reader may see it."""
+def render_receipt(message: block_pb2.Receipt, settled: Settled, reader: IdentityRecord) -> None:
+    """Fills a message with a receipt, and the detail of a refusal if the reader may see it."""
     receipt, refusal = settled.receipt, settled.refusal
-    message = block_pb2.Receipt(
-        transaction_id=receipt.transaction_id,
-        height=settled.height,
-        index=settled.index,
-        outcome=receipt.outcome,
-        code=refusal.code if refusal else "",
-        failed_operation=refusal.failed_operation if refusal else None,
-        detail=refusal.detail if refusal and sees_detail(reader, refusal.author) else "",
-        events=[
-            block_pb2.ReceiptEvent(
-                kind=event.kind, subject=event.subject, version=event.version, effect=event.effect
-            )
-            for event in receipt.events
-        ],
-        block_time_us=settled.block_time_us,
-    )
+    message.transaction_id = receipt.transaction_id
+    message.height = settled.height
+    message.index = settled.index
+    message.outcome = receipt.outcome
+    message.block_time_us = settled.block_time_us
+    add = message.events.add
+    for source in receipt.events:
+        event = add()
+        event.kind, event.subject, event.version = source.kind, source.subject, source.version
+        if source.effect:
+            event.effect = source.effect
+    if refusal is not None:
+        message.code = refusal.code
+        message.detail = refusal.detail if sees_detail(reader, refusal.author) else ""
+        if refusal.failed_operation is not None:
+            message.failed_operation = refusal.failed_operation
     for each in settled.rule_refusals:
         # They may come from another node's snapshot, and no hash vouches for the position.
         if each.failed_operation is not None and each.failed_operation < len(message.events):
             event = message.events[each.failed_operation]
             event.code = each.code
             event.detail = each.detail if reader.role in READ_ALL else ""
-    return message
 
 
 def block_message(block: StoredBlock) -> block_pb2.Block:

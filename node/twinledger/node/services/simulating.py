@@ -33,7 +33,7 @@ from twinledger.ledger.state import Overlay, SortedState
 from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, assemble, build_body
 from twinledger.ledger.wire import read_message
 from twinledger.node.ordering.submission import Settled
-from twinledger.node.services.rendering import receipt_message, twin_message
+from twinledger.node.services.rendering import render_receipt, twin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import after_prefix
 from twinledger.twins import tallies
@@ -42,8 +42,8 @@ from twinledger.twins.exposure import PlainValue, is_public, meets_content, plai
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
+from twinledger.v1 import block_pb2, operation_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
-from twinledger.v1 import operation_pb2, twin_service_pb2
 
 logger = logging.getLogger(__name__)
 
@@ -65,13 +65,15 @@ def simulate(
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
     settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
+    receipt = block_pb2.Receipt()
+    render_receipt(receipt, settled, visibility.reader)
     if settled.refusal and (value := _private_null(transaction, visibility)):
         detail = f"a private property lies at, above or below {value.change.rule_path}"
         code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
         settled.refusal = Refusal(0, code, value.operation, author, f"{detail} of {value.twin_id}")
     twin_ids = sorted({update.twin_id for update in judge.updates})
     return pb.SimulateResponse(
-        receipt=receipt_message(settled, visibility.reader),
+        receipt=receipt,
         before=_twins(state, twin_ids),
         after=_twins(_StateAfter(state, judge.draft), twin_ids),
     )

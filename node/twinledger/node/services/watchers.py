@@ -84,6 +84,8 @@ class Watchers:
 
     def executed(self, height: int, updated: Collection[str]) -> None:
         """Wakes the watchers of the twins that a block has updated."""
+        if not self._by_twin and not self._by_prefix:
+            return
         woken = set[Watcher]()
         ids = sorted(set(updated))
         for twin_id in ids:

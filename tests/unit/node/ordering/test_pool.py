@@ -188,7 +188,7 @@ def test_nothing_is_kept_of_settled_transactions():
     assert len(pool._by_expiry) <= 2 * len(pool)
     for number in range(5_000):
         pool.remove(identity(number))
-    assert (pool._by_expiry, pool._used, pool.total_bytes) == ([], {}, 0)
+    assert (pool._by_expiry, pool._use.shares(), pool.total_bytes) == ([], {}, 0)
 
 
 def test_a_transaction_expires_only_when_block_time_has_passed_its_expiry():
@@ -276,7 +276,7 @@ def test_as_much_can_be_reserved_as_could_be_added_and_nothing_remains_of_it():
     assert len(parts) == fill(pool_of(0), DEVICE, 0)
     assert not pool.reserve(DEVICE, [bytes(10)])
     pool.release(DEVICE, sum(parts))
-    assert pool._used == {}
+    assert pool._use.shares() == {}
 
 
 def test_reserved_room_is_kept_when_others_fill_the_pool_but_not_for_a_costlier_transaction():

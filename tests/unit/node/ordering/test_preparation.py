@@ -11,7 +11,7 @@ import pytest
 from tests.support.execution.chain import Chain
 from tests.support.ledger.wire import set_, update
 from tests.support.node_parts.ordering import Waiting
-from twinledger.execution.prepare import Prepared, prepare
+from twinledger.execution.prepare import Prepared, prepare, prepare_all
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
 from twinledger.node.ordering import preparation
@@ -34,13 +34,12 @@ CALLER = Account("a", "a/device")
 def prepared_now(monkeypatch):
     """Counts what is really prepared."""
     seen = list[bytes]()
-    really = prepare
 
-    def counting(raw, limits, chain_id):
-        seen.append(raw)
-        return really(raw, limits, chain_id)
+    def counting(raws, limits, chain_id):
+        seen.extend(raws)
+        return prepare_all(raws, limits, chain_id)
 
-    monkeypatch.setattr(preparation, "prepare", counting)
+    monkeypatch.setattr(preparation, "prepare_all", counting)
     return seen
 
 
@@ -156,7 +155,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     asyncio.run(leave())
     assert sorted(prepared_now) == sorted([*shared, *ordered])
     assert set(preparing._kept) == {*shared, *ordered}
-    assert not pool._used, "nor is any room left reserved"
+    assert not pool._use.shares(), "nor is any room left reserved"
 
 
 def test_the_event_loop_waits_for_no_thread_when_others_evict_the_entries_it_needs(

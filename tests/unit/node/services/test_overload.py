@@ -16,7 +16,7 @@ from tests.support.client.looped import looped, until
 from tests.support.ledger.refusals import refused
 from tests.support.node_parts.ordering import Waiting, World, world
 from twinledger.consensus import EntryKind
-from twinledger.execution.prepare import prepare
+from twinledger.execution.prepare import prepare_all
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
@@ -46,11 +46,11 @@ class Node:
             submission=here.submission, notifier=here.node.notifier, readers=readers, **unused
         )
 
-        def counting(raw: bytes, *rest: Any) -> Any:
-            self.parsed.append(raw)
-            return prepare(raw, *rest)
+        def counting(raws: list[bytes], *rest: Any) -> Any:
+            self.parsed += raws
+            return prepare_all(raws, *rest)
 
-        monkeypatch.setattr(preparation, "prepare", counting)
+        monkeypatch.setattr(preparation, "prepare_all", counting)
         self._made = 0
 
     def transactions(self, count: int) -> list[bytes]:
@@ -102,7 +102,7 @@ async def test_at_three_times_the_capacity_only_what_is_accepted_is_parsed(
         assert sum(at_once, Counter[str]()) == {"": 9, Code.POOL_FULL: 18}
     assert len(node.parsed) == SHARE + 3 * 9
     node.execute(SHARE)
-    assert not node.pool._used
+    assert not node.pool._use.shares()
     assert await node.batch(SHARE) == {"": SHARE}, "it recovers at once"
 
 
@@ -132,7 +132,7 @@ async def test_a_stream_is_answered_while_its_signatures_wait_for_a_thread(
     assert [each.sequence for each in results] == list(range(SHARE, 3 * SHARE))
     assert all(each.error.code == Code.POOL_FULL and each.error.retry_after_us for each in results)
     await asyncio.sleep(0)
-    assert (node.parsed, node.pool._used) == ([], {}), "the caller has left"
+    assert (node.parsed, node.pool._use.shares()) == ([], {}), "the caller has left"
 
 
 @looped
@@ -199,7 +199,7 @@ async def test_a_stream_holds_no_room_while_it_waits_for_its_turn_to_read(
         await until(lambda: bool(reads))
         for _ in range(10):
             await asyncio.sleep(0)
-        used = dict(node.pool._used)
+        used = dict(node.pool._use.shares())
         answering.cancel()
         await asyncio.wait([answering])
     assert not used
