@@ -11,6 +11,7 @@ node has no room for a stream, concurrent calls are made singly for a while.
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Callable
 from itertools import chain, count, islice
 from typing import TYPE_CHECKING, Final
@@ -42,6 +43,12 @@ TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
 
 BUSY_CALLS: Final = 4
 """With this many submissions at once a client uses a stream. Fewer each make their own call."""
+
+RAPID_CALLS: Final = 16
+RAPID_SECONDS: Final = 0.5
+"""A client also uses a stream after so many submissions in this time, even one after the other. A
+node serves few clients at that rate, so their streams take little of its room.
+"""
 
 SLOW_SECONDS: Final = 1.0
 """How long a call waits for its answer without a timer of its own."""
@@ -264,14 +271,21 @@ class SharedStreams:
 
     def __init__(self) -> None:
         self.calls: int = 0
+        self._begun_at = deque[float](maxlen=RAPID_CALLS)
         self._single_until = 0.0
         self._newest: dict[str, _Stream] = {}
         self._running: dict[asyncio.Task[None], _Stream] = {}
 
+    def note_submission(self) -> None:
+        """Notes that a submission begins."""
+        self._begun_at.append(time.monotonic())
+
     @property
     def is_busy(self) -> bool:
-        """Whether so many submissions are running that they should share streams."""
-        return self.calls >= BUSY_CALLS and time.monotonic() >= self._single_until
+        """Whether submissions are so many, at once or in a row, that they should share streams."""
+        now, begun_at = time.monotonic(), self._begun_at
+        is_rapid = len(begun_at) == RAPID_CALLS and now - begun_at[0] < RAPID_SECONDS
+        return (is_rapid or self.calls >= BUSY_CALLS) and now >= self._single_until
 
     def _pause(self) -> None:
         self._single_until = time.monotonic() + _SINGLE_CALLS_SECONDS

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cache
 from typing import Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
@@ -11,6 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.receipt import (
     DETAIL_LENGTH_MAX,
+    RULE_KINDS,
     Event,
     EventKind,
     Firing,
@@ -20,6 +22,11 @@ from twinledger.ledger.receipt import (
 )
 from twinledger.ledger.untrusted import from_node
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
+
+_RULE_KINDS: Final = frozenset(RULE_KINDS)
+# Calling an enum is slow. An unknown name raises, so no node can make these caches grow.
+_outcome: Final = cache(Outcome)
+_event_kind: Final = cache(EventKind)
 
 
 @checked_fields
@@ -108,12 +115,13 @@ class TransactionReceipt:
     def from_message(cls, message: block_pb2.Receipt) -> "TransactionReceipt":
         """Converts the protobuf message; an unknown outcome or event is ANSWER_UNPROVEN."""
         try:
-            outcome = Outcome(message.outcome)
+            outcome = _outcome(message.outcome)
             listed = message.events[:]
-            events = [Event(EventKind(e.kind), e.subject, e.version, e.effect) for e in listed]
+            events = [Event(_event_kind(e.kind), e.subject, e.version, e.effect) for e in listed]
         except ValueError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
         code, detail = message.code, message.detail
+        has_firings = len(events) > 1 and not _RULE_KINDS.isdisjoint([e.kind for e in events])
         return cls(
             message.transaction_id,
             message.height,
@@ -124,7 +132,7 @@ class TransactionReceipt:
             (code and from_node(code, DETAIL_LENGTH_MAX)) or None,
             message.failed_operation if message.HasField("failed_operation") else None,
             (detail and from_node(detail, DETAIL_LENGTH_MAX)) or None,
-            tuple(firings(events, _rule_refusals(message))) if len(events) > 1 else (),
+            tuple(firings(events, _rule_refusals(message))) if has_firings else (),
         )
 
 

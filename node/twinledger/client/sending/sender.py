@@ -234,6 +234,7 @@ class Sender:
         session, streamed = self._session, None
         seconds = session.seconds(timeout_seconds)
         session.streams.calls += 1
+        session.streams.note_submission()
         transaction.deliveries.start_trying()
         try:
             is_plain = refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX

@@ -57,6 +57,11 @@ class _Chunk:
     """The number of callers that wait for it, not counting blocks."""
 
 
+def is_little(raws: Sequence[bytes]) -> bool:
+    """Returns whether transactions are so few and small that no thread should be asked."""
+    return len(raws) <= MAX_INLINE and sum(map(len, raws)) <= MAX_INLINE_BYTES
+
+
 def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
     """Splits transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
     chunk, size = list[bytes](), 0
@@ -112,7 +117,7 @@ class Preparation:
         with self._lock:
             kept, queued = self._kept, self._begun
             fresh = [raw for raw in dict.fromkeys(wanted) if raw not in kept and raw not in queued]
-            if len(fresh) <= MAX_INLINE and sum(map(len, fresh)) <= MAX_INLINE_BYTES:
+            if is_little(fresh):
                 self._prepare_here(fresh)
             else:
                 limits = self.limits()

@@ -35,7 +35,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account, Line
 from twinledger.node.ordering.pool import Pending, Pool
-from twinledger.node.ordering.preparation import MAX_INLINE, MAX_INLINE_BYTES, Preparation
+from twinledger.node.ordering.preparation import Preparation, is_little
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.replica import Replica
 from twinledger.storage.chain.store import ChainStore
@@ -222,7 +222,7 @@ class Screening:
         def read() -> list[Prepared]:
             return [each for each in prepared if self._is_suspect(each, puts, learnt)]
 
-        if len(prepared) <= MAX_INLINE and sum(len(p.raw) for p in prepared) <= MAX_INLINE_BYTES:
+        if is_little([each.raw for each in prepared]):
             suspects = read()
         else:
             async with self._threads.turn(party):

@@ -65,7 +65,10 @@ class Outcomes:
         self._subscribed: dict[int, tuple[TransactionId, Callable[[Outcome], None]]] = {}
         self._certifying: dict[int, tuple[int, Callable[[], None]]] = {}
         self._results: list[Result] = []
+        self._queued = asyncio.Event()
+        """Wakes the task that admits."""
         self._changed = asyncio.Event()
+        """Wakes the tasks that wait for outcomes or for room."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -95,7 +98,8 @@ class Outcomes:
                     self._follow((sequence, pending.id, Waiting()), wait_for)
                 else:
                     self._results.append((sequence, _UNREAD, full))
-        self._changed.set()
+            self._changed.set()
+        self._queued.set()
 
     async def admit(self) -> None:
         """Submits the queued transactions, until none is left."""
@@ -113,9 +117,9 @@ class Outcomes:
     async def admit_always(self) -> None:
         """Submits transactions as they are offered, until it is cancelled."""
         while True:
+            await self._queued.wait()
+            self._queued.clear()
             await self.admit()
-            self._changed.clear()
-            await self._changed.wait()
 
     def _ahead(self) -> list[bytes]:
         """Returns the queued transactions to prepare next: at least one."""
@@ -139,7 +143,8 @@ class Outcomes:
             else:
                 self._follow((sequence, transaction_id, status), wait_for)
                 self._unadmitted -= 1
-        self._changed.set()
+        if self._results:
+            self._changed.set()
 
     async def _read_stored(self, first: Sequence[tuple[int, TransactionId, int, Location]]) -> None:
         """Delivers the outcomes of the first of `_in_blocks`, after the caller's other reads."""

@@ -42,6 +42,7 @@ from twinledger.node.calls.cpu_quota import CpuQuota
 from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, error_message, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized, take_at_most
 from twinledger.node.certifying.heads import Heads
+from twinledger.node.ordering.preparation import is_little
 from twinledger.node.ordering.proposer import FORWARD_BYTES
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Submission
@@ -429,11 +430,15 @@ class PeerService:
         return False
 
     def _prepare(self, undecided: Sequence[Entry], limits: Limits) -> None:
-        """Decodes blocks, and starts checking the signatures of those to be executed soon."""
+        """Decodes blocks, and starts checking the signatures of those to be executed soon.
+
+        A small block is left to the applier: checking it here would delay its acknowledgement.
+        """
         for entry in undecided:
-            block = self.replica.blocks.get(entry)
-            if entry.index <= self.submission.notifier.height + _PREPARED_AHEAD:
-                self.submission.preparation.start(block.within(limits))
+            raws = self.replica.blocks.get(entry).within(limits)
+            is_soon = entry.index <= self.submission.notifier.height + _PREPARED_AHEAD
+            if is_soon and not is_little(raws):
+                self.submission.preparation.start(raws)
 
 
 def recognize(resources: Resources, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:

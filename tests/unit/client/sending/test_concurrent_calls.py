@@ -1,6 +1,7 @@
 """Concurrent calls share a stream, and each keeps its own outcome, deadline and retries."""
 
 import asyncio
+import math
 from collections.abc import Iterator
 from typing import Any
 
@@ -50,6 +51,19 @@ async def test_a_single_call_has_a_plain_signature_and_no_stream(
             await ledger.submit(UPDATE)
     assert not node.messages
     assert {len(split(raw).signatures[0]) for raw in node.received} == {SIGNATURE_SIZE}
+
+
+@pytest.mark.parametrize(("seconds", "messages"), [(math.inf, [1, 1, 1]), (0, [])])
+@looped
+async def test_calls_in_a_row_use_a_stream_only_if_they_are_rapid(
+    node: FakeNode, identity: Identity, monkeypatch: pytest.MonkeyPatch, seconds, messages
+):
+    monkeypatch.setattr(shared_streams, "RAPID_SECONDS", seconds)
+    count = shared_streams.RAPID_CALLS + 2
+    async with connected(node, identity=identity) as ledger:
+        heights = [(await ledger.submit(UPDATE)).height for _ in range(count)]
+    assert heights == list(range(1, count + 1))
+    assert node.messages == messages
 
 
 @looped

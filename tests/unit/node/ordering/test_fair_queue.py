@@ -1,6 +1,8 @@
 """Fair queueing, when some parties want more than others."""
 
+import random
 from collections import Counter
+from itertools import islice
 
 from twinledger.node.ordering.fair_queue import Account, FairQueue
 
@@ -71,3 +73,15 @@ def test_items_can_be_put_back_among_the_others_of_their_member_and_be_removed()
     turns.remove(HONEST, (HONEST, 1))
     assert taken(turns, 4) == [(CROWD, 0), (CROWD, 2), (CROWD, 3), (CROWD, 4)]
     assert not turns
+
+
+def test_draining_takes_the_same_turns_as_taking_and_leaves_the_item_at_which_it_stops():
+    draw = random.Random(1)
+    accounts = [Account(party, member) for party in "abc" for member in range(3)]
+    items = [(draw.choice(accounts), number) for number in range(300)]
+    costs = {item: draw.randrange(1, 2 * TURN) for item in items}
+    one_by_one, drained = waiting(*items), waiting(*items)
+    expected = [taken(one_by_one, 1, costs[one_by_one.next()])[0] for _ in items]
+    for begin in range(0, len(items), 7):
+        assert list(islice(drained.drain(costs.__getitem__), 8)) == expected[begin : begin + 8]
+    assert not drained

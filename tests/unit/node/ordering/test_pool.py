@@ -341,3 +341,14 @@ def test_a_leader_is_given_time_for_the_rules_of_the_waiting_party_up_to_a_full_
     for _ in range(3):
         pool.executed([(OTHER, WORK_MAX, 2 * WORK_MAX)])
         assert backlog_s() == 40
+
+
+def test_removing_many_returns_those_that_were_pending_and_frees_their_room():
+    pool = pool_of(3)
+    add(pool, 3, ELSEWHERE)
+    assert taken(pool, 1) == [0]
+    removed = pool.remove(*map(identity, (3, 7, 0, 1)))
+    assert [each.id for each in removed] == [identity(3), identity(0), identity(1)]
+    assert (taken(pool), pool.total_bytes, pool.total_work) == ([2], 10, 20)
+    assert set(pool._use.shares().values()) == {removed[0].part} == {pool._use.total}
+    assert ELSEWHERE not in pool._use.latest_parts

@@ -207,6 +207,23 @@ def test_the_cache_is_bounded_in_bytes(preparing, monkeypatch):
     assert [item.raw for item in preparing.collect(raws(50, size=100))] == raws(50, size=100)
 
 
+def test_a_chunk_gets_the_verdicts_that_its_transactions_get_alone():
+    chain = Chain()
+    good, limits = chain.sign(update("pump", set_("x", 1))), chain.genesis.limits
+    chunk = [good[:-1] + bytes([good[-1] ^ 1]), b"no transaction", good]
+    for chain_id, codes in (
+        (chain.genesis.chain_id, [Code.BAD_SIGNATURE, Code.MALFORMED, None]),
+        (bytes(32), [Code.WRONG_CHAIN, Code.MALFORMED, Code.WRONG_CHAIN]),
+    ):
+        together = prepare_all(chunk, limits, chain_id)
+        assert [each.error and each.error.code for each in together] == codes
+        for each, alone in zip(
+            together, (prepare(r, limits, chain_id) for r in chunk), strict=True
+        ):
+            assert (each.raw, each.transaction) == (alone.raw, alone.transaction)
+            assert str(each.error) == str(alone.error)
+
+
 def test_a_signature_error_keeps_no_context_and_no_traceback():
     """The garbage collector held the event loop for half a second to look at thousands of those."""
     chain = Chain()

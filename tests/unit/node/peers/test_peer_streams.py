@@ -32,6 +32,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.node.calls.cpu_quota import BURST_S, SHARE, CpuQuota
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
+from twinledger.node.ordering.preparation import MAX_INLINE
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import Transport
@@ -491,16 +492,17 @@ def test_the_log_position_in_a_call_is_not_checked_against_newer_stream_messages
     asyncio.run(story())
 
 
-def test_a_node_that_catches_up_prepares_only_the_blocks_that_it_will_soon_execute():
+@pytest.mark.parametrize(
+    ("count", "prepared"), [(MAX_INLINE + 1, [b"11", b"12"]), (MAX_INLINE, [])]
+)
+def test_a_follower_prepares_only_larger_blocks_that_it_will_soon_execute(count, prepared):
     started = list[tuple[bytes, ...]]()
     preparation = SimpleNamespace(start=started.append)
     submission: Any = SimpleNamespace(notifier=SimpleNamespace(height=10), preparation=preparation)
     peers = replace(
         service(SimpleNamespace(blocks=DecodedBlocks()), Memory()), submission=submission
     )
-    entries = [
-        make_entry(bytes(32), Index(n), Term(1), EntryKind.BLOCK, encode_body(1, [b"%d" % n]))
-        for n in (11, 12, 100)
-    ]
+    bodies = {n: encode_body(1, [b"%d" % n] * count) for n in (11, 12, 100)}
+    entries = [make_entry(bytes(32), Index(n), Term(1), EntryKind.BLOCK, bodies[n]) for n in bodies]
     peers._prepare(entries, Limits())
-    assert started == [(b"11",), (b"12",)]
+    assert started == [(raw,) * count for raw in prepared]
