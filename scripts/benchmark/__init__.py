@@ -4,6 +4,7 @@ Nothing here is a test: it measures and prints, and never fails on a figure. It 
 installed package.
 
 Read in this order: load (closed and open loops), measuring (one run, with machine and profiles),
-systems (this ledger, etcd and CometBFT), speed (their comparison). The other folders are
-independent: cluster, hostile, mirror and parts. Tests use chain and links, too.
+systems (this ledger, etcd and CometBFT), speed (their comparison), ledgers (large and aged ones),
+targets (this ledger beside an earlier commit). The other folders are independent: cluster, hostile,
+mirror and parts. Tests use chain and links, too.
 """

@@ -13,6 +13,7 @@ DEFAULT: Final = "speed"
 COMMANDS: Final = {
     DEFAULT: "speed.main",
     "all": "everything",
+    "targets": "targets.main",
     "overload": "speed.overload",
     "prepare": "speed.preparing",
     "report": "speed.reporting",
@@ -54,7 +55,8 @@ class Benchmarks(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parses the arguments, as those of the default subcommand unless they name one."""
         if not args or (args[0].startswith("-") and args[0] not in _HELP):
-            args = [DEFAULT, *args]
+            compares = any(each.partition("=")[0] == "--against" for each in args)
+            args = ["targets" if compares else DEFAULT, *args]
         return super().parse_args(ctx, args)
 
 
@@ -62,7 +64,8 @@ class Benchmarks(click.Group):
 def main() -> None:
     """Measures this ledger. See docs/benchmarks.md.
 
-    Without a command it runs `speed`, and takes the options that `speed --help` lists.
+    Without a command it runs `speed`, and takes the options that `speed --help` lists. With
+    --against it runs `targets`.
     """
 
 

@@ -28,7 +28,6 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner, SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.folder.data_folder import DataFolder, Stores
@@ -69,9 +68,8 @@ def member(name: str, peer: str = "127.0.0.1:1", client: str = "127.0.0.1:2") ->
     return Member(MemberName(name), (Admin("admin", admin_of(name).key.public_key),), (node,))
 
 
-def unchecked(block: Block, state: StateView) -> list[Prepared]:
+def unchecked(block: Block, limits: Limits) -> list[Prepared]:
     """Returns a block's transactions as if their signatures had been checked."""
-    limits = limits_of(state)
     return [
         Prepared(raw, read_transaction(raw, limits), None, limits) for raw in block.within(limits)
     ]
@@ -177,7 +175,7 @@ class Chain:
         """Executes a log entry."""
         parent = Parent.of(self.stores.chain.header(self.height))
         state, block = self.stores.chain.parent_state, Block.of(entry)
-        prepared = [] if self.checks_signatures else unchecked(block, state)
+        prepared = [] if self.checks_signatures else unchecked(block, limits_of(state))
         done = step(parent, state, block, self.genesis.chain_id, prepared=prepared)
         self.stores.chain.apply(done)
         return done

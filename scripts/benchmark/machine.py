@@ -54,8 +54,8 @@ def _timed(public_key: bytes, message: bytes, signature: bytes) -> float:
 
 def cpu_seconds(pid: int) -> float:
     """Returns the CPU time that all threads of a process have used, in user and kernel mode."""
-    times = psutil.Process(pid).cpu_times()
-    return times.user + times.system
+    # The clock of clock_getcpuclockid(3). /proc counts in ticks, too coarse for an idle node.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def written_bytes(pid: int) -> int:

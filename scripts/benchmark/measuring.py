@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from scripts.benchmark.load import Load, Run, Workload
-from scripts.benchmark.machine import cpu_seconds
+from scripts.benchmark.machine import cpu_seconds, written_bytes
 from scripts.benchmark.profiles import sampling
 
 _SUPPLY_MARGIN: Final = 1.25
@@ -58,6 +58,7 @@ class Figures:
         p99_ms: The latency that 99 % of the requests did not exceed.
         cpu_seconds: CPU seconds for 1,000 updates: of the leader, each follower and the client.
         lag_seconds: How long after the last answer the followers were still executing.
+        written_kb: The thousands of bytes that the leader wrote to its disk for one update.
     """
 
     in_flight: int
@@ -68,6 +69,7 @@ class Figures:
     p99_ms: float
     cpu_seconds: dict[str, float]
     lag_seconds: float
+    written_kb: float = 0.0
 
 
 async def measure(
@@ -77,6 +79,7 @@ async def measure(
     servers: Servers | None = None,
     *,
     updates_each: int = 1,
+    count: int | None = None,
     profile: Path | None = None,
 ) -> Figures:
     """Warms up, prepares what the run needs, and runs it.
@@ -87,10 +90,11 @@ async def measure(
         warm_up_seconds: How long a closed loop runs first. An open loop expects a warm system.
         servers: The processes whose CPU time is counted, if any.
         updates_each: The updates in one request.
+        count: The most requests; by default as many as the load has time for.
         profile: The start of the names of the files for profiles, if they are wanted.
     """
     rate = load.rate or await _warm_up(workload, load, warm_up_seconds) * _SUPPLY_MARGIN
-    count = int(rate * load.seconds) + load.in_flight
+    count = count or int(rate * load.seconds) + load.in_flight
     drive = workload(count)
     await _settle(servers)
     with frozen_objects(), ExitStack() as profiles:
@@ -98,11 +102,13 @@ async def measure(
             pids = {"leader": servers.leader, "follower": servers.followers[0]}
             profiles.enter_context(sampling({**pids, "client": os.getpid()}, profile))
         before = servers.cpu_seconds() if servers else {}
+        written = written_bytes(servers.leader) if servers else 0
         run = Run(load, count)
         await drive(run)
         lag_seconds = await _settle(servers)
         run.extend()  # a rate at which the followers fall behind cannot be kept up
         after = servers.cpu_seconds() if servers else {}
+        written = written_bytes(servers.leader) - written if servers else 0
     result = run.result()
     thousands = len(result.latencies) * updates_each / 1000
     return Figures(
@@ -114,6 +120,7 @@ async def measure(
         p99_ms=result.percentile(0.99) * 1000,
         cpu_seconds={role: (after[role] - before[role]) / thousands for role in after},
         lag_seconds=lag_seconds,
+        written_kb=written / thousands / 1e6,
     )
 
 

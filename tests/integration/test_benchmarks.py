@@ -1,6 +1,7 @@
 """The benchmarks run on real nodes. No test here judges a figure."""
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
@@ -16,6 +17,7 @@ from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd
+from scripts.benchmark.targets.rows import ROWS
 from tests.support.lengths import endurance
 from twinledger.devnet.control import running_devnets, take_down
 
@@ -43,6 +45,20 @@ def test_every_workload_runs_in_closed_and_open_loops(tmp_path):
     results = results_of(tmp_path, f"--only={parts}", "--in-flight=8", "--open-loop=50", *BRIEFLY)
     assert {name: len(runs) for name, runs in results.runs.items()} == dict.fromkeys(KINDS, 2)
     assert results.catch_up is not None
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_every_kind_of_probe_fills_its_rows(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    file = tmp_path / "targets.json"
+    only = ["storage-aged", "ageing", "growth", "reads", "list", "idle", "stream-256"]
+    arguments = ["--scale=0.001", "--rounds=1", f"--only={','.join(only)}", f"--json={file}"]
+    outcome = CliRunner().invoke(main, ["targets", *arguments], catch_exceptions=False)
+    assert outcome.exit_code == 0, outcome.output
+    assert list(json.loads(file.read_bytes())["rounds"]) == only
+    lines = [line.split(" | ")[1] for line in outcome.stdout.splitlines()[4:]]
+    assert lines == [row.title for row in ROWS if row.probe in only]
 
 
 @pytest.mark.full

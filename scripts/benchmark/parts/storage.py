@@ -29,7 +29,7 @@ from scripts.benchmark.load import KEYS
 from scripts.benchmark.machine import written_bytes
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Block, Parent
-from twinledger.execution.step import step
+from twinledger.execution.step import limits_of, step
 
 _EMPTY_CALLS: Final = 50
 _OPENERS: Final = frozenset({"iterator", "raw_iterator", "snapshot", "prefixed_db"})
@@ -161,11 +161,11 @@ class Meter:
         """Times the calls of every LevelDB that is opened meanwhile."""
         open_database = plyvel.DB
 
-        def open_timed(*arguments: Any, **options: Any) -> Timed:
+        def open_timed(*arguments: Any, **options: Any) -> Any:
             database = open_database(*arguments, **options)
             timed: Any = Timed(database, self.reads)
             timed.write_batch = lambda **how: _Batch(database.write_batch(**how), self.writes)
-            return timed  # type: ignore[no-any-return]
+            return timed
 
         with patch.object(plyvel, "DB", open_timed):
             yield
@@ -181,7 +181,7 @@ class Meter:
         others_ns, written = _other_threads_ns(), written_bytes(os.getpid())
         for body in bodies:
             block = Block.decode(1, EntryKind.BLOCK, body)
-            prepared = unchecked(block, store.parent_state)
+            prepared = unchecked(block, self._step.timed(limits_of)(state))
             done = execute(parent, state, block, chain.genesis.chain_id, prepared=prepared)
             ledgers.require_committed(done)
             apply(done)
@@ -199,15 +199,23 @@ class Meter:
     def _cost(self, updates: int, others_ns: int, written: int) -> Cost:
         # Timing a call adds `inside_ns` to its own stopwatch, and `around_ns` to those around it.
         inside_ns = self._empty.ns / self._empty.calls
-        around_ns = self._around_empty.ns / self._empty.calls
-        reads, writes, state, apply = (
-            watch.ns - watch.calls * inside_ns
-            for watch in (self.reads, self.writes, self._state, self._apply)
+        watches = self.reads, self.writes, self._state, self._apply, self._step, self._around_empty
+        reads, writes, state, apply, execution, empty = (
+            watch.ns - watch.calls * inside_ns for watch in watches
         )
+        around_ns = empty / self._empty.calls
         python = state + apply - reads - writes - (self.reads.calls + self.writes.calls) * around_ns
-        rest = self._step.ns - state - self._state.calls * around_ns
-        times_us = (ns / updates / 1000 for ns in (reads, writes, others_ns, python, rest))
-        return Cost(*times_us, self.reads.calls / updates, written / updates / 1000)  # type: ignore[call-arg]
+        rest = execution - state - self._state.calls * around_ns
+        thousands = updates * 1000
+        return Cost(
+            reads_us=reads / thousands,
+            writes_us=writes / thousands,
+            background_us=others_ns / thousands,
+            python_us=python / thousands,
+            step_us=rest / thousands,
+            reads=self.reads.calls / updates,
+            written_kb=written / thousands,
+        )
 
 
 def _other_threads_ns() -> int:

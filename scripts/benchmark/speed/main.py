@@ -141,10 +141,9 @@ async def _cometbft(folder: Path, plan: Plan, results: Results) -> None:
 
 
 async def _ledger(folder: Path, plan: Plan, results: Results) -> None:
-    if plan.wants(*KINDS):
-        async with ledger.consortium(folder) as nodes:
-            for name in filter(plan.wants, KINDS):
-                await _run(name, KINDS[name].on(nodes), nodes.servers, plan, results)
+    for name in filter(plan.wants, KINDS):
+        async with ledger.consortium(folder / name) as nodes:
+            await _run(name, KINDS[name].on(nodes), nodes.servers, plan, results)
 
 
 async def _run(

@@ -13,8 +13,7 @@ the leader. A write counts when it is answered as committed, and a failed write 
     proofs  `Prove` calls for a twin, which the client does not verify
     watch   as stream, with 20 watchers spread over the nodes
 
-They run in this order on one ledger, whose rate falls as its history grows. So the later ones are
-at a disadvantage.
+Each gets a new ledger, so that none pays for the history that another has left.
 """
 
 import asyncio

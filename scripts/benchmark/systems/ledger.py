@@ -98,10 +98,14 @@ async def running(devnet: Devnet) -> AsyncIterator[Consortium]:
         yield Consortium(devnet, leader.entry, clients.pop(leader.entry), clients)
 
 
-def client_of(devnet: Devnet, node: NodeEntry) -> AbstractAsyncContextManager[Ledger]:
+def client_of(
+    devnet: Devnet, node: NodeEntry, *, verify: bool = True
+) -> AbstractAsyncContextManager[Ledger]:
     """Returns a client that talks to this node only."""
     profile, identity = devnet.layout.profile, devnet.layout.identity()
-    return connect(node.client_address, profile=profile, identity=identity, discover=False)
+    return connect(
+        node.client_address, profile=profile, identity=identity, discover=False, verify=verify
+    )
 
 
 def stubs_of(client: Ledger) -> RemoteNode:

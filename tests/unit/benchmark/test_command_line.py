@@ -13,6 +13,9 @@ from scripts.benchmark.systems import etcd
         (["--in-flight=many"], "such as 1,16,256"),
         (["--in-flight=1,0"], "such as 1,16,256"),
         (["report", __file__], "is not what this version saves"),
+        (["--against=no-such-commit"], "git knows no commit no-such-commit"),
+        (["targets", "--only=sdk,agein"], "there is no agein; there are storage-aged"),
+        (["storage", "--age=5", "--updates=5"], "--age must be less than --updates"),
         (["--only=etcd"], "nothing was measured"),
     ],
 )

@@ -1,0 +1,99 @@
+"""Runs each probe for the commit and then for the working tree, round after round."""
+
+import os
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from scripts.benchmark.machine import machine
+from scripts.benchmark.targets.probes import PROBES, Scale
+from scripts.benchmark.targets.rows import Comparison
+from scripts.benchmark.targets.sides import Side, WorkerFailed
+from twinledger.compiled import FORM
+
+_LONG: Final = ", ".join(name for name, probe in PROBES.items() if probe.is_long)
+
+
+def _probes(text: str) -> tuple[str, ...]:
+    """Returns the probes that an option names, in full or by their first word."""
+    wanted = [word for word in text.split(",") if word]
+    for word in wanted:
+        if not any(word in (name, name.partition("-")[0]) for name in PROBES):
+            raise ValueError(f"there is no {word}; there are {', '.join(PROBES)}")
+    return tuple(
+        name for name in PROBES if not wanted or {name, name.partition("-")[0]} & {*wanted}
+    )
+
+
+@click.command(context_settings={"show_default": True})
+@click.option("--against", metavar="COMMIT", help="Run this commit in turns with the working tree.")
+@click.option(
+    "--only", default="", type=_probes, metavar="PROBE,...", help=f"Of {', '.join(PROBES)}."
+)
+@click.option("--rounds", default=3, type=click.IntRange(1), help="How often a probe runs.")
+@click.option("--long-rounds", default=1, type=click.IntRange(1), help=f"The same for {_LONG}.")
+@click.option(
+    "--scale", default=1.0, type=click.FloatRange(0.001, 2), help="Multiplies sizes and times."
+)
+@click.option("--prepare", is_flag=True, help="Only compile the commit and build the ledgers.")
+@click.option("--json", "file", type=Path, metavar="FILE", help="Write results here as they come.")
+def main(against: str | None, only: tuple[str, ...], scale: float, **options: Any) -> None:
+    """Measures ageing, growth, reads, writes and idling, and prints them beside their goals."""
+    sides = [Side.of_commit(against), Side()] if against else [Side()]
+    _build_ledgers(sides, only, Scale(scale))
+    if options["prepare"]:
+        return
+    comparison = Comparison(f"{time.strftime('%Y-%m-%d')}, {machine()}, {FORM}", against, scale)
+    failed = set()
+    try:
+        for name in turns(only, options["rounds"], options["long_rounds"]):
+            try:
+                _measure(name, sides, comparison)
+            except WorkerFailed as failure:  # the other probes are worth their time all the same
+                click.echo(f"{name}: {failure.message}", err=True)
+                failed.add(name)
+            if options["file"]:
+                comparison.save(options["file"])
+    finally:
+        click.echo(comparison.table())
+    if failed:
+        raise click.ClickException(f"these failed: {', '.join(sorted(failed))}")
+
+
+def turns(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
+    """Returns the probes in the order of their runs. The first round gives every row a figure."""
+    return [
+        name
+        for number in range(max(rounds, long_rounds))
+        for name in names
+        if number < (long_rounds if PROBES[name].is_long else rounds)
+    ]
+
+
+def _measure(name: str, sides: Sequence[Side], comparison: Comparison) -> None:
+    started = time.monotonic()
+    figures = {side.name: side.ask("probe", name, comparison.scale) for side in sides}
+    comparison.rounds.setdefault(name, []).append(figures)
+    heading = f"{name}, round {len(comparison.rounds[name])}: {time.monotonic() - started:.0f} s"
+    click.echo("\n".join([heading, *comparison.lines([name])]), err=True)
+
+
+def _build_ledgers(sides: Sequence[Side], names: Sequence[str], scale: Scale) -> None:
+    """Builds the ledgers that the cache lacks, all sizes at once, before anything is timed."""
+    ages = defaultdict[int, set[int]](set)
+    for twins, age in (each for name in names for each in PROBES[name].cached):
+        ages[scale.twins(twins)].add(scale.count(age))
+    with ExitStack() as stack:
+        workers = [
+            (side, stack.enter_context(side.working("build", twins, *ages[twins])))
+            for side in sides
+            for twins in ages
+        ]
+        for side, worker in workers:
+            side.answer_of(worker)
+    os.sync()
