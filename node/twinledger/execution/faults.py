@@ -88,10 +88,10 @@ class OwnState:
             self._failure = error
             raise
 
-    def seen(self, transaction_id: TransactionId) -> bool:
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
         """Returns whether a block up to the parent used up this id."""
         try:
-            return self._reader.seen(transaction_id)
+            return self._reader.seen(transaction_id, expires_at_us)
         except Exception as error:
             self._failure = error
             raise

@@ -35,6 +35,7 @@ class BlockJudge:
         draft: The changes of the transactions judged so far.
         receipts: Their canonical receipts.
         consumed: The transactions that used up their ids.
+        expiries: The expiry of each of those.
         updates: The updates of twins, in the order they happened.
         refusals: The reasons why transactions had no effect, and why rules failed.
         faults: The refusals with EXECUTION_FAULT.
@@ -47,6 +48,7 @@ class BlockJudge:
         self.draft = Overlay(state)
         self.receipts: list[bytes] = []
         self.consumed: list[Consumed] = []
+        self.expiries: list[int] = []
         self.updates: list[Update] = []
         self.refusals: list[Refusal] = []
         self.faults: list[Fault] = []
@@ -86,6 +88,7 @@ class BlockJudge:
             return self._not_consumed(index, transaction.id, authors)
         self._used.add(transaction.id)
         self.consumed.append(Consumed(transaction.id, index))
+        self.expiries.append(transaction.expires_at_us)
         return self._execute(index, transaction, authors)
 
     def _admit(
@@ -97,7 +100,8 @@ class BlockJudge:
         authors = check_signers(transaction, self.draft, self._time_us, self._identities)
         if prepared_error is not None:
             raise prepared_error  # the result of verifying the signatures
-        if transaction.id in self._used or self._state.seen(transaction.id):
+        transaction_id, expires_at_us = transaction.id, transaction.expires_at_us
+        if transaction_id in self._used or self._state.seen(transaction_id, expires_at_us):
             raise LedgerError(Code.DUPLICATE)
         return authors
 

@@ -23,8 +23,8 @@ from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate
 class JudgedState(CountedState, Protocol):
     """The agreed state exactly after the parent block: all that judging a transaction reads."""
 
-    def seen(self, transaction_id: TransactionId) -> bool:
-        """Returns whether a block up to the parent used up this id.
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
+        """Returns whether a block up to the parent used up the id of a transaction.
 
         The answer must be right for ids used up in blocks younger than ``max_lifetime_us``. For
         older ones it does not matter, because those transactions have expired.
@@ -162,6 +162,7 @@ class Execution:
         tallies: The changed counts beside the state, keys ascending by bytes.
         tree: The changes to the state tree and to the trees of twins.
         consumed: The transactions that used up their ids.
+        expiries: The expiry of each of those.
         updates: The updates of twins, in the order they happened.
         left_over: The trailing transactions for which the block had no room. They were not
             executed, and may be included in a later block.
@@ -179,6 +180,7 @@ class Execution:
     tree: TreeUpdate
     consumed: tuple[Consumed, ...]
     updates: tuple[Update, ...]
+    expiries: tuple[int, ...] = ()
     refusals: tuple[Refusal, ...] = ()
     tallies: Mapping[bytes, int] = field(default_factory=dict)
     left_over: tuple[bytes, ...] = ()

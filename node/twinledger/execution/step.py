@@ -161,6 +161,7 @@ def _seal(
         writes=dict(sorted(judge.draft.changes.items())),
         tree=tree,
         consumed=tuple(judge.consumed),
+        expiries=tuple(judge.expiries),
         updates=tuple(judge.updates),
         tallies=dict(sorted(judge.draft.tallies.items())),
         left_over=left_over,

@@ -104,7 +104,7 @@ class MemoryState:
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         return iter(sorted(item for item in self.leaves.items() if item[0].startswith(prefix)))
 
-    def seen(self, transaction_id: TransactionId) -> bool:
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
         return transaction_id in self.used
 
     def tree_page(self, key: PageKey) -> Page:

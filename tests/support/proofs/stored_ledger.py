@@ -72,8 +72,8 @@ class StoredState(MemoryState):
     def tally(self, key: bytes) -> int:
         return self.store.tally(key)
 
-    def seen(self, transaction_id: TransactionId) -> bool:
-        return self.store.seen(transaction_id)
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
+        return self.store.seen(transaction_id, expires_at_us)
 
     def tree_page(self, key: PageKey) -> Page:
         return self.store.tree_page(key)

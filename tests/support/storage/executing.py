@@ -7,6 +7,7 @@ from pathlib import Path
 from tests.support.ledger.trees import MemoryPages
 from tests.support.storage.writing import GENESIS_HASH, chain, create_log, open_log, persist
 from twinledger.consensus import Index
+from twinledger.consortium.members import consortium_hash
 from twinledger.execution.results import Consumed, Execution, Update
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
@@ -52,7 +53,7 @@ def execution(
         EMPTY_ROOT,
         tree_hash(receipts),
         tree.root,
-        bytes(32),
+        consortium_hash(b"members"),
     )
     return Execution(
         header=header,
@@ -63,6 +64,7 @@ def execution(
         writes=dict(sorted(writes.items())),
         tree=tree,
         consumed=tuple(Consumed(transaction_id(height, i), i) for i in range(transactions)),
+        expiries=(2000 + height,) * transactions,
         updates=tuple(
             Update(TwinId(twin), version, 0, position)
             for position, (twin, version) in enumerate(updates)

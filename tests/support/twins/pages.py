@@ -48,7 +48,7 @@ class TwinPages:
             assert not writer.stale
             return None
         self.root = Branch(root, self.height)
-        return TreeUpdate(root, writer.pages, tuple(writer.stale))
+        return TreeUpdate(root, writer.pages, writer.stale)
 
     def proof(self, key: bytes) -> StateProof:
         return prove_leaf(self, PUMP, self.root, key)

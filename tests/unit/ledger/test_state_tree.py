@@ -83,7 +83,6 @@ def test_the_tree_consists_of_the_pages_that_are_neither_stale_nor_replaced(
     for changes in history:
         done = tree.change(changes)
         assert set(done.stale) <= live, "nothing is stale twice, or before it was there"
-        assert len(set(done.stale)) == len(done.stale)
         live = live - set(done.stale) | set(done.pages)
         assert live == reachable(tree, tree.root, b"")
 
@@ -137,7 +136,7 @@ def test_an_update_without_effect_writes_the_roots_page_alone():
     done = tree.change({b"7": b"", b"gone": None})
     assert done.root == before
     assert list(done.pages) == [page_key(1, b"")]
-    assert done.stale == (page_key(0, b""),)
+    assert list(done.stale) == [page_key(0, b"")]
 
 
 def test_an_update_reads_each_page_once_and_as_many_as_the_logarithm_says():

@@ -61,7 +61,7 @@ class TreeUpdate:
 
     root: bytes
     pages: Mapping[PageKey, Page]
-    stale: tuple[PageKey, ...]
+    stale: Mapping[PageKey, Page]
 
 
 Change: TypeAlias = tuple[bytes, Subtree]
@@ -126,7 +126,7 @@ class PageWriter:
     def __init__(self, reader: PageReader, height: int) -> None:
         """`height` is the block's; it is greater than those of the trees that it changes."""
         self.pages: Final[dict[PageKey, Page]] = {}
-        self.stale: Final[list[PageKey]] = []
+        self.stale: Final[dict[PageKey, Page]] = {}
         self._reader: Final = reader
         self._height: Final = height.to_bytes(HEIGHT_SIZE, "big")
 
@@ -142,7 +142,7 @@ class PageWriter:
         new_root = page_hash(page)
         if new_root != root:
             if root != EMPTY:
-                self.stale.append(key)
+                self.stale[key] = previous
             if new_root != EMPTY:
                 self.pages[self._height + position] = page
         return new_root
@@ -153,9 +153,9 @@ class PageWriter:
         if parent is not None:
             key = page_key(parent.height, b"")
             previous = load_page(self._reader, key, parent.hash)
-            self.stale.append(key)
+            self.stale[key] = previous
         page = self.pages[self._height + b"\0"] = self._changed(previous, changes, b"\0", 0)
-        return TreeUpdate(page_hash(page), self.pages, tuple(self.stale))
+        return TreeUpdate(page_hash(page), self.pages, self.stale)
 
     def _changed(self, page: Page, changes: list[Change], position: bytes, digit: int) -> Page:
         """Returns a page after changes below it; collects the changed pages below it."""
@@ -185,10 +185,11 @@ class PageWriter:
         """Returns what a slot holds after changes below it."""
         if len(previous) == BRANCH_SIZE:
             key, expected = previous[32:] + position, previous[:32]
-            page = self._changed(load_page(self._reader, key, expected), changes, position, digit)
+            stored = load_page(self._reader, key, expected)
+            page = self._changed(stored, changes, position, digit)
             if page_hash(page) == expected:
                 return previous
-            self.stale.append(key)
+            self.stale[key] = stored
         else:
             if previous:
                 _keep_leaf(previous, changes)

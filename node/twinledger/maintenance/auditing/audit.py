@@ -10,23 +10,22 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import chain as chain_of
 from itertools import islice
 from pathlib import Path
 from typing import Final, TypeVar
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
+from twinledger.execution.results import Execution
 from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.maintenance.auditing.comparison import differences
+from twinledger.maintenance.auditing.comparison import differences, journal_differences
 from twinledger.maintenance.auditing.content import ContentAudit
 from twinledger.maintenance.auditing.findings import Finding, Findings, Report
 from twinledger.maintenance.auditing.heads import certificate_faults, head_faults, mark_faults
-from twinledger.maintenance.auditing.replay import Replay, Retention
-from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
+from twinledger.maintenance.auditing.replay import Replay
+from twinledger.maintenance.auditing.tolerance import Tolerance
 from twinledger.node.configuration import Configuration
-from twinledger.storage.chain.changed_records import read_kept
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
@@ -34,7 +33,7 @@ from twinledger.storage.chain.records import (
     decode_height,
     receipts_key,
 )
-from twinledger.storage.chain.store import KEPT_HEIGHTS
+from twinledger.storage.chain.store import KEPT_HEIGHTS, open_journals
 from twinledger.storage.disk.database import Database, View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy
 from twinledger.storage.folder.copy import held, work_folder
@@ -199,11 +198,13 @@ class _Audit:
             return None
         self._log_end = anchor
         applied, oldest = self._extent(chain, state)
-        retention = Retention(max(1, applied - oldest), _kept_changes_bytes(chain))
-        replay = self._start_replay(genesis, anchor, retention, checks)
+        kept_heights = max(1, applied - oldest)
+        replay = self._start_replay(genesis, anchor, kept_heights, checks)
         if replay is None:
             return None
         try:
+            if chain is not None:
+                self._watch_journals(replay, applied)
             self._execute(replay, self._entries(log, anchor, state), applied)
             if chain is not None:
                 self._compare(replay, chain, applied)
@@ -215,12 +216,26 @@ class _Audit:
             replay.close()
         return replay
 
+    def _watch_journals(self, replay: Replay, applied: int) -> None:
+        """Has the chain's journals compared with each block as the replay stores it."""
+        try:
+            journals = open_journals(self.folder / "chain", applied, 0)
+        except LedgerError as error:
+            self._report_damage(None, "chain", "its recent records", error)
+            return
+
+        def compare(execution: Execution) -> None:
+            for finding in journal_differences(replay, execution, journals):
+                self.findings.add(finding)
+
+        replay.applied = compare
+
     def _start_replay(
-        self, genesis: Genesis, anchor: Position, retention: Retention, checks: ThreadPoolExecutor
+        self, genesis: Genesis, anchor: Position, kept_heights: int, checks: ThreadPoolExecutor
     ) -> Replay | None:
         """Returns a replay that starts at genesis, or at the snapshot where the log begins."""
         if anchor.index == 0:
-            return Replay.create(self.scratch, genesis, retention, checks)
+            return Replay.create(self.scratch, genesis, kept_heights, checks)
         try:
             files = SnapshotFolder(self.folder / "snapshots").newest()
             if files is None or files.manifest.height < anchor.index:
@@ -228,7 +243,7 @@ class _Audit:
                 self._report(anchor.index, "snapshots", "the snapshot to begin with", problem)
                 return None
             self._first_snapshot = files.manifest
-            return Replay.upon(self.scratch, genesis, files, retention, checks)
+            return Replay.upon(self.scratch, genesis, files, kept_heights, checks)
         except LedgerError as error:
             self._report(anchor.index, "snapshots", "the newest snapshot", error.detail)
             return None
@@ -295,7 +310,6 @@ class _Audit:
                 "the blocks before it are not all there. What older blocks left in its indexes, "
                 "and the trees of older heights, were not made again."
             )
-            faults = chain_of(faults, tree_faults(replay.database, chain, applied))
         for finding in faults:
             self.findings.add(finding)
 
@@ -359,14 +373,6 @@ class _Audit:
         if error.code is not Code.DATA_DAMAGED and error.code is not Code.FORMAT_UNKNOWN:
             raise error
         self._report(height, store, record, error.detail)
-
-
-def _kept_changes_bytes(chain: View | None) -> int:
-    """Returns the size of the changed records that a chain claims to keep."""
-    with suppress(LedgerError):  # the comparison reports unreadable records
-        if chain is not None and (kept := read_kept(chain)):
-            return kept.size_bytes
-    return 0
 
 
 def _has_records(chain: View) -> bool:

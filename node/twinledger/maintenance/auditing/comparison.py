@@ -1,17 +1,25 @@
-"""Compares two chains record by record, in key order."""
+"""Compares two chains record by record, in key order, and their journals block by block."""
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import starmap
 from typing import Final
 
+from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.findings import Finding
+from twinledger.maintenance.auditing.replay import Replay
 from twinledger.maintenance.auditing.tolerance import Tolerance
-from twinledger.storage.chain.record_names import name_record
+from twinledger.storage.chain.changed_records import encoded_parts, numbered
+from twinledger.storage.chain.record_names import name_record, name_replaced
 from twinledger.storage.disk.database import View
+from twinledger.storage.disk.journal import JournalReader
 
 _BEYOND_EVERY_KEY: Final = b"\xff"
 _STATE: Final = b"s"
+_MISSING: Final = "is missing"
+_DIFFERS: Final = "has unexpected content"
+_SURPLUS: Final = "is surplus: nothing in the log leads to it"
 
 
 def differences(
@@ -38,18 +46,52 @@ def differences(
         elif record == value or tolerance.allows(key, value, record):
             continue
         elif record is None:
-            yield named(key, value, "is missing")
+            yield named(key, value, _MISSING)
         else:
             first, end = _range(value, record)
-            yield named(key, value, "has unexpected content", first, end)
+            yield named(key, value, _DIFFERS, first, end)
     yield from _surplus(stored.below(_BEYOND_EVERY_KEY), tolerance)
     yield from stored.unreadable()
+
+
+def journal_differences(
+    replay: Replay, execution: Execution, journals: tuple[JournalReader, JournalReader]
+) -> Iterator[Finding]:
+    """Yields the findings for the block that was just replayed, where the journals have it.
+
+    Raises:
+        StorageFailure: the disk cannot be read.
+    """
+    height, (replaced, changed) = execution.header.height, journals
+    block, comparable = (
+        range(height, height + 1),
+        Tolerance(replay.database, replay.start, 0).replaced,
+    )
+    try:
+        if height in changed.heights:
+            parts = dict(numbered(encoded_parts(execution.writes)))
+            if changed.first_values(b"", block) != parts:
+                yield Finding(height, "chain", f"records changed by block {height}", _DIFFERS)
+        if height in replaced.heights:
+            expected, stored = (
+                dict(starmap(comparable, each.first_values(b"", block).items()))
+                for each in (replay.chain.replaced, replaced)
+            )
+            for key in sorted(expected.keys() | stored.keys()):
+                if expected.get(key) != stored.get(key):
+                    problem = (
+                        _SURPLUS if key not in expected else _DIFFERS if key in stored else _MISSING
+                    )
+                    yield Finding(height, "chain", name_replaced(key, height), problem)
+    except LedgerError as error:
+        problem = f"cannot be read: {error.detail}"
+        yield Finding(height, "chain", f"recent records of block {height}", problem)
 
 
 def _surplus(pairs: Iterable[tuple[bytes, bytes]], tolerance: Tolerance) -> Iterator[Finding]:
     for key, record in pairs:
         if not tolerance.allows(key, None, record):
-            yield _finding(key, record, "is surplus: nothing in the log leads to it")
+            yield _finding(key, record, _SURPLUS)
 
 
 class _Cursor:

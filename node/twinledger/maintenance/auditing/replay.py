@@ -4,11 +4,11 @@ The same code writes the scratch chain and the node's, so it contains everything
 produce: headers, receipts, state, trees, indexes, and whatever is added later.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
@@ -25,13 +25,6 @@ _AHEAD: Final = 32
 """The number of blocks whose signatures are checked ahead of their execution."""
 
 
-class Retention(NamedTuple):
-    """How much of the past the audited chain keeps. The replay keeps exactly as much."""
-
-    kept_heights: int
-    kept_changes_bytes: int
-
-
 @dataclass(slots=True)
 class Replay:
     """A scratch chain that grows block by block."""
@@ -46,11 +39,13 @@ class Replay:
     start: int = 0
     """The height that execution began from."""
     transactions: int = 0
+    applied: Callable[[Execution], None] | None = None
+    """Called with each block after it is stored."""
     _ahead: list[tuple[Block, list[Future[Prepared]]]] = field(default_factory=list)
 
     @classmethod
     def create(
-        cls, folder: Path, genesis: Genesis, retention: Retention, checks: Executor
+        cls, folder: Path, genesis: Genesis, kept_heights: int, checks: Executor
     ) -> "Replay":
         """Returns a replay that starts with the genesis block, in an existing folder.
 
@@ -59,7 +54,7 @@ class Replay:
         """
         database = _new_database(folder / "expected")
         written = _new_database(folder / "written")
-        chain = ChainStore(database, NoBodies(), *retention)
+        chain = ChainStore(database, NoBodies(), kept_heights, 0)
         replay = cls(genesis, chain, database, written, checks)
         replay._apply(genesis_block(genesis))
         return replay
@@ -70,7 +65,7 @@ class Replay:
         folder: Path,
         genesis: Genesis,
         files: SnapshotFiles,
-        retention: Retention,
+        kept_heights: int,
         checks: Executor,
     ) -> "Replay":
         """Returns a replay that starts at a snapshot, which is verified except for its head.
@@ -82,7 +77,7 @@ class Replay:
         header = genesis_block(genesis).header_bytes
         install_chain(folder / "expected", files, header, NoBodies(), check_room=None)
         database = open_database(folder / "expected")
-        chain = ChainStore(database, NoBodies(), *retention)
+        chain = ChainStore(database, NoBodies(), kept_heights, 0)
         chain.resume()
         written = _new_database(folder / "written")
         return cls(genesis, chain, database, written, checks, files.manifest.height)
@@ -134,6 +129,8 @@ class Replay:
         self.chain.apply(execution)
         height = execution.header.height.to_bytes(8, "big")
         self.written.write([(key, height) for key in execution.writes], sync=False)
+        if self.applied is not None:
+            self.applied(execution)
 
 
 def _new_database(path: Path) -> Database:

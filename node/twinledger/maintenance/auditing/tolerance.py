@@ -3,15 +3,13 @@
 A node that has pruned old blocks, or caught up by a snapshot, is audited from its newest snapshot.
 The replay does not reproduce the records of older blocks, so the node may have them.
 
-Tree pages are named by the height that wrote them, so older pages differ wherever a tree was
-rebuilt. Instead, the newest trees are checked against their roots; and in the pages that later
-blocks wrote, a reference to any older page counts as one to the start height.
+A page carries the height that wrote it, and those of the pages below it. They differ wherever a
+tree was rebuilt, so every height before the start counts as the start height.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import (
@@ -21,24 +19,16 @@ from twinledger.ledger.trees.state_tree_page import (
     rename_branches,
     split_page_key,
 )
-from twinledger.maintenance.auditing.findings import Finding
-from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.reader import ChainReader, NoBodies
 from twinledger.storage.chain.record_names import name_record
 from twinledger.storage.chain.records import (
-    KEPT_CHANGES_KEY,
+    EXPIRY_KEY,
     OLDEST_KEY,
     PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
-    decode_list,
     decode_receipts,
     header_key,
 )
-from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import View
-from twinledger.twins.state_kinds import leaf_position
-
-_OF_TREES = (PAGE_PREFIX, b"g")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,30 +53,34 @@ class Tolerance:
             return True  # the audit checks this record against the receipts themselves
         if kind == b"r":
             return self._receipts(height or 0, value, record)
+        if key == EXPIRY_KEY:
+            return self._expiry(value, record)
         if self.start == 0:
             return False
-        if kind in _OF_TREES and not old:
-            return self._renamed(key, value) == self._renamed(key, record)
-        if kind in _OF_TREES or key in (OLDEST_KEY, KEPT_CHANGES_KEY):
-            return True
-        return old and value is None and kind in b"tow"
+        if kind == PAGE_PREFIX and value is not None and record is not None:
+            expected, stored = (
+                self.replaced(kind + each[:HEIGHT_SIZE] + key[1:], each[HEIGHT_SIZE:])
+                for each in (value, record)
+            )
+            return expected == stored
+        return key == OLDEST_KEY or (old and value is None and kind == b"t")
 
-    def _renamed(self, key: bytes, record: bytes | None) -> object:
-        """Returns a tree record with the heights of older pages replaced by the start height."""
-        if record is None:
-            return None
-        try:
-            if key.startswith(PAGE_PREFIX):
-                return rename_branches(decode_page(key[1:], record), self._height)
-            return sorted(map(self._key, decode_list(record)))
-        except LedgerError:
-            return record  # undecodable, so it equals no decoded record
-
-    def _key(self, key: bytes) -> bytes:
-        if not key.startswith(PAGE_PREFIX) or len(key) <= 1 + HEIGHT_SIZE:
-            return key
+    def replaced(self, key: bytes, record: bytes) -> tuple[bytes, object]:
+        """Returns a record of the journal `replaced` in the form in which it is compared."""
+        if not self.start or not key.startswith(PAGE_PREFIX):
+            return key, record
         height, prefix, tree = split_page_key(key[1:])
-        return PAGE_PREFIX + page_key(self._height(height), prefix, tree)
+        renamed = PAGE_PREFIX + page_key(self._height(height), prefix, tree)
+        try:
+            return renamed, rename_branches(decode_page(key[1:], record), self._height)
+        except LedgerError:
+            return renamed, record  # undecodable, so it equals no decoded record
+
+    def _expiry(self, value: bytes | None, record: bytes | None) -> bool:
+        """Any later time is as good. A replay from a snapshot has only an estimate itself."""
+        if record is None:
+            return True
+        return len(record) == HEIGHT_SIZE and (self.start > 0 or record >= (value or b""))
 
     def _height(self, height: int) -> int:
         return max(height, self.start)
@@ -110,21 +104,3 @@ def _same_refusals(record: bytes, other: bytes) -> bool:
     except LedgerError:
         return False
     return [each.index for each in one] == [each.index for each in two]
-
-
-def tree_faults(expected: View, actual: View, height: int) -> Iterator[Finding]:
-    """Checks a node's trees against the expected state.
-
-    Yields a finding for each key whose proof does not lead to the root.
-    """
-    state = ChainReader(expected, NoBodies(), PageCache())
-    proofs = ChainProofs(ChainReader(actual, NoBodies(), PageCache()))
-    for key, _ in state.scan(b""):
-        try:
-            position = leaf_position(key, Code.DATA_DAMAGED)
-            if position is None:
-                proofs.state(key, height)
-            else:
-                proofs.twin_property(position.twin_id, position.key, height)
-        except LedgerError as error:
-            yield Finding(height, "chain", f"the tree of '{key.decode()}'", error.detail)

@@ -273,7 +273,8 @@ class Screening:
             time_us, learnt = max(now_us, state.header(height).time_us), _WithoutContent()
             for prepared in suspects:
                 transaction = _transaction(prepared)
-                if not self._is_suspect(prepared, b"", learnt) or state.seen(transaction.id):
+                is_suspect = self._is_suspect(prepared, b"", learnt)
+                if not is_suspect or state.seen(transaction.id, transaction.expires_at_us):
                     continue
                 if judged and time.thread_time() > until_s:
                     detail = "too many transactions with values for private paths came at once"

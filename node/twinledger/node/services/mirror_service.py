@@ -193,7 +193,7 @@ def _add_changes(
 ) -> _Position:
     """Adds as many of a block's changed records as fit, if they are kept; returns what is next."""
     height, number = position
-    records = read_part(chain.view, height, number)
+    records = read_part(chain.changed, height, number)
     if records is None and number:
         detail = f"the records that block {height} changed were dropped while they were being sent"
         raise LedgerError(Code.PRUNED, detail)
@@ -201,7 +201,7 @@ def _add_changes(
         part.changes.MergeFrom(records)
         room -= records.ByteSize()
         number += 1
-        records = read_part(chain.view, height, number)
+        records = read_part(chain.changed, height, number)
         if records is not None and room <= 0:
             part.continued = True
             return _Position(height, number)

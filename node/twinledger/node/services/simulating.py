@@ -158,8 +158,8 @@ class _ReadableState:
         readable = self.visibility.whole or (of_one_kind and self._shows(key))
         return self.visibility.state.tally(key) if readable else 0
 
-    def seen(self, transaction_id: TransactionId) -> bool:
-        return self.visibility.state.seen(transaction_id)
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
+        return self.visibility.state.seen(transaction_id, expires_at_us)
 
     def _shows(self, key: bytes) -> bool:
         """Returns False for a key of a hidden twin; raises ACCESS_DENIED for other unread keys."""

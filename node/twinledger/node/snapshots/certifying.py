@@ -21,10 +21,9 @@ from twinledger.ledger.trees.history_proof import decode_path, verify_consistenc
 from twinledger.ledger.trees.history_tree import root
 from twinledger.node.peers.transport import Peer
 from twinledger.proofs.verify import verify, verify_recovery
-from twinledger.storage.chain.reader import ChainReader, NoBodies
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.set_changes import check_certified as check_certified_head
 from twinledger.storage.chain.set_changes import set_changes
-from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.heads.records import size_of
@@ -49,7 +48,7 @@ class CertifiedHeads:
     def __init__(self, path: Path, manifest: Manifest) -> None:
         """Opens the chain at `path`, which must not be open elsewhere."""
         self._database = Database(path, REBUILD_CHAIN, cache_bytes=1 << 20)
-        self._chain = ChainReader(self._database, NoBodies(), PageCache())
+        self._chain = ChainReader(self._database)
         self._chain_id = manifest.chain_id
         self._height = manifest.height
         self.changes: list[bytes] = []

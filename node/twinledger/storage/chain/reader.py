@@ -1,7 +1,7 @@
 """Reads of the chain and its state at one height: the newest one, or a snapshot's."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Protocol
 
@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Refusal, decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.storage.chain.id_filter import IdFilter
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     RECEIPTS_FROM_KEY,
@@ -34,6 +35,7 @@ from twinledger.storage.chain.records import (
 from twinledger.storage.chain.trees import ChainTrees, PageCache
 from twinledger.storage.disk.database import View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
+from twinledger.storage.disk.journal import JournalReader
 from twinledger.twins.state_kinds import INCOMING, StateIndex
 
 
@@ -69,6 +71,17 @@ class NoBodies:
         raise LedgerError(Code.INTERNAL, f"there is no log to ask for block {index}")
 
 
+@dataclass(frozen=True, slots=True)
+class Companions:
+    """The parts of a chain that are not in its LevelDB. The defaults suit a chain without them."""
+
+    bodies: Bodies = field(default_factory=NoBodies)
+    replaced: JournalReader = field(default_factory=JournalReader)
+    changed: JournalReader = field(default_factory=JournalReader)
+    pages: PageCache = field(default_factory=PageCache)
+    ids: IdFilter = field(default_factory=IdFilter)
+
+
 class ChainReader:
     """Read access to the chain and its state through one view of the database.
 
@@ -76,11 +89,17 @@ class ChainReader:
     does not read back as it was written, and StorageFailure if a read fails.
     """
 
-    def __init__(self, view: View, bodies: Bodies, pages: PageCache) -> None:
-        """All views of one chain share `pages`."""
+    def __init__(self, view: View, companions: Companions | None = None) -> None:
+        """All views of one chain share the caches in `companions`."""
         self._view = view
-        self._bodies = bodies
-        self.trees = ChainTrees(view, pages)
+        self._companions = companions = companions or Companions()
+        self.trees = ChainTrees(view, companions.replaced, companions.pages)
+        self.replaced = companions.replaced
+        """The pages and values that the newest blocks replaced."""
+        self.changed = companions.changed
+        """The records that the newest blocks changed, for `changed_records.read_part`."""
+        self.may_hold = companions.ids.may_hold
+        """Returns False, from memory, for nearly every transaction that is in no block."""
 
     @property
     def view(self) -> View:
@@ -116,9 +135,10 @@ class ChainReader:
         for key, value in self._view.scan(start, after_prefix(STATE_PREFIX + prefix)):
             yield key[len(STATE_PREFIX) :], value
 
-    def seen(self, transaction_id: bytes) -> bool:
-        """Returns whether a block consumed this transaction's id."""
-        return self._view.get(transaction_key(transaction_id)) is not None
+    def seen(self, transaction_id: bytes, expires_at_us: int) -> bool:
+        """Returns whether a block consumed the id of a transaction."""
+        may_hold = self.may_hold(transaction_id, expires_at_us)
+        return may_hold and self._view.get(transaction_key(transaction_id)) is not None
 
     def tree_page(self, key: PageKey) -> Page:
         """Returns a page of the state tree or of a twin's."""
@@ -217,7 +237,7 @@ class ChainReader:
         if height == 0:
             return StoredBlock(header, EntryKind.BLOCK, b"", *self.outcomes(height))
         # Read the body first: after a snapshot a node has receipts of blocks without their bodies.
-        entry = self._bodies.entry(Index(height))
+        entry = self._companions.bodies.entry(Index(height))
         return StoredBlock(header, entry.kind, entry.payload, *self.outcomes(height))
 
     # Indexes.

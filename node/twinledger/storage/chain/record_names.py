@@ -4,6 +4,7 @@ import struct
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from twinledger.storage.chain.records import PAGE_PREFIX
 from twinledger.twins import state_kinds
 
 
@@ -22,6 +23,14 @@ def name_record(key: bytes, value: bytes) -> Named:
         return _NAMES[key[:1]](key[1:], value)
     except (KeyError, ValueError, struct.error):
         return Named(f"record {key.hex()}", None)
+
+
+def name_replaced(key: bytes, height: int) -> str:
+    """Describes a record that a block replaced, from its key in the journal."""
+    if key.startswith(PAGE_PREFIX):
+        key, value = PAGE_PREFIX + key[9:], key[1:9]
+        return f"{name_record(key, value).words}, replaced at height {height}"
+    return f"{name_record(key, b'').words} before height {height}"
 
 
 def _number(raw: bytes) -> int:
@@ -49,8 +58,8 @@ def _oldest(_: bytes, value: bytes) -> Named:
     return Named("oldest height whose state is kept", _number(value))
 
 
-def _kept_changes(_key: bytes, _value: bytes) -> Named:
-    return Named("extent of the changed records that are kept", None)
+def _expiry(_key: bytes, _value: bytes) -> Named:
+    return Named("latest expiry of the executed transactions", None)
 
 
 def _state(key: bytes, _: bytes) -> Named:
@@ -70,21 +79,16 @@ def _tally(key: bytes, _: bytes) -> Named:
     return Named(f"count at '{_text(key)}'", None)
 
 
-def _page(key: bytes, _: bytes) -> Named:
-    tree, _, digits = key[8:].partition(b"\0")
+def _page(key: bytes, value: bytes) -> Named:
+    tree, _, digits = key.partition(b"\0")
     owner = f"twin '{_text(tree)}'" if tree else "the state"
-    height = _number(key)
+    height = _number(value)
     return Named(f"page '{_text(digits)}' of the tree of {owner}, of height {height}", height)
 
 
 def _history(key: bytes, _: bytes) -> Named:
     level, number = key[0], _number(key[1:])
     return Named(f"history hash {number} of level {level}", ((number + 1) << level) - 1)
-
-
-def _replaced(key: bytes, _: bytes) -> Named:
-    height = _number(key[-8:])
-    return Named(f"state at '{_text(key[:-9])}' before height {height}", height)
 
 
 def _text(raw: bytes) -> str:
@@ -95,18 +99,15 @@ _NAMES: Final[dict[bytes, Callable[[bytes, bytes], Named]]] = {
     b"a": _applied,
     b"b": _receipts_from,
     b"c": _of_block("consortium after height"),
-    b"g": _of_block("list of what was made stale by block"),
+    b"e": _expiry,
     b"h": _of_block("header of height"),
     b"k": _tally,
     b"m": _history,
-    b"n": _page,
-    b"o": _replaced,
     b"p": _oldest,
+    b"q": _page,
     b"r": _of_block("receipts of height"),
     b"s": _state,
     b"t": _location,
     b"u": _update,
     b"v": _of_block("updates made by block"),
-    b"w": _of_block("records changed by block"),
-    b"x": _kept_changes,
 }

@@ -3,6 +3,7 @@
 a                           applied height: u64
 b                           the oldest height whose receipts are kept: u64, nothing for 0
 c height u64                the consortium's leaf after a block that changed it
+e                           not before the expiry of any executed transaction: u64 (``id_filter``)
 h height u64                header: its 185 bytes
 k KEY                       the count of ``twins.tallies`` at KEY: unsigned, nothing for 0
 r height u64                receipts: for each one its length u32 and its bytes; last, in the same
@@ -16,24 +17,22 @@ v height u64                the same updates by their block, for snapshots: for 
                             u32, version u64, transaction u32, operation u32, that id 32,
                             TWIN; nothing for a block without any
 
-For mirrors (``changed_records``):
-
-w height u64, part u32      a part of the records that the block changed: a ChangedRecords message
-x                           the oldest height of those: u64, and their size: u64; nothing for none
-
 The indexes of ``twins.state_kinds``, each under its own tag, with empty values:
 
 i TARGET / NAME / SOURCE    the relationships that point to a twin
 
 The Merkle trees:
 
-g height u64                the keys of the records that the block made stale, each after its
-                            length u32
 m level u8, number u64      history tree: the hash of a complete subtree
-n height u64, TWIN, 0x00, hex digits   a page of the state tree (without TWIN) or of a twin's tree,
-                            named by the block that wrote it and by its path
-o KEY 0x00 height u64       the value at KEY of the agreed state until the block of that height
-p                           the oldest height whose state can be proven: u64
+p                           the oldest height whose state may be proven: u64
+q TWIN, 0x00, hex digits    the newest page at a path of the state tree (without TWIN) or of a
+                            twin's tree: the height that wrote it u64, and the page
+
+Short-lived records are not in LevelDB, but in two journals in its folder. ``changed_records``
+describes `changed/`. In `replaced/` each block has the records that it overwrote or deleted:
+
+q height u64, TWIN, 0x00, hex digits   the page that the block of that height had written
+s KEY                       the value at KEY of the agreed state
 """
 
 import struct
@@ -45,17 +44,17 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, invariant
 from twinledger.ledger.receipt import encode_refusals
 from twinledger.ledger.trees.history_tree import SubtreeId
+from twinledger.ledger.trees.state_tree_page import HEIGHT_SIZE, Page, PageKey, encode_page
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.twins.state_kinds import StateIndex, kind_of
 
 APPLIED_KEY: Final = b"a"
 RECEIPTS_FROM_KEY: Final = b"b"
+EXPIRY_KEY: Final = b"e"
 OLDEST_KEY: Final = b"p"
-PAGE_PREFIX: Final = b"n"
+PAGE_PREFIX: Final = b"q"
 STATE_PREFIX: Final = b"s"
-KEPT_CHANGES_KEY: Final = b"x"
-_REPLACED: Final = b"o"
-_OWN_TAGS: Final = b"abcghkmnoprstuvwx"
+_OWN_TAGS: Final = b"abcehkmpqrstuv"
 
 _HEIGHT: Final = struct.Struct(">Q")
 _NUMBERED: Final = struct.Struct(">cQ")
@@ -66,7 +65,6 @@ _POSITION: Final = struct.Struct(">II32s")
 """An update without its first field."""
 _LENGTH: Final = struct.Struct(">I")
 _SUBTREE: Final = struct.Struct(">cBQ")
-_SUFFIX: Final = _NUMBERED.size
 
 Change = tuple[bytes, bytes | None]
 
@@ -156,11 +154,6 @@ def update_key(twin_id: str, version: int) -> bytes:
 def block_updates_key(height: int) -> bytes:
     """Returns the key of all updates that a block made."""
     return _NUMBERED.pack(b"v", height)
-
-
-def changed_records_key(height: int, part: int) -> bytes:
-    """Returns the key of one part of the records that a block changed."""
-    return b"w" + _LOCATION.pack(height, part)
 
 
 def after_prefix(prefix: bytes) -> bytes:
@@ -301,27 +294,14 @@ def history_key(subtree: SubtreeId) -> bytes:
     return _SUBTREE.pack(b"m", subtree.level, subtree.number)
 
 
-def stale_key(height: int) -> bytes:
-    """Returns the key of the list of records that a block made stale."""
-    return _NUMBERED.pack(b"g", height)
+def newest_page_key(key: PageKey) -> bytes:
+    """Returns the key of the newest page at the same path as a page."""
+    return PAGE_PREFIX + key[HEIGHT_SIZE:]
 
 
-def replaced_key(key: bytes, height: int) -> bytes:
-    """Returns the key of the value that a block replaced."""
-    return _REPLACED + key + _NUMBERED.pack(b"\0", height)
-
-
-def replaced_range(prefix: bytes) -> tuple[bytes, bytes]:
-    """Returns the key range of the replaced values of all keys with a prefix."""
-    start = _REPLACED + prefix
-    return start, after_prefix(start)
-
-
-def is_replaced(key: bytes) -> bool:
-    """Returns whether a key is that of a replaced value."""
-    return key.startswith(_REPLACED)
-
-
-def split_replaced(key: bytes) -> tuple[bytes, int]:
-    """Returns the state key of a replaced value, and the height of the block that replaced it."""
-    return key[1:-_SUFFIX], int.from_bytes(key[1 - _SUFFIX :], "big")
+def page_changes(pages: Mapping[PageKey, Page], stale: Iterable[PageKey] = ()) -> list[Change]:
+    """Returns the changes that store new pages, and delete the stale ones that none replaces."""
+    changes: dict[bytes, bytes | None] = {PAGE_PREFIX + key[HEIGHT_SIZE:]: None for key in stale}
+    for key, page in pages.items():
+        changes[PAGE_PREFIX + key[HEIGHT_SIZE:]] = key[:HEIGHT_SIZE] + encode_page(page)
+    return list(changes.items())

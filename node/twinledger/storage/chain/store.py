@@ -5,51 +5,60 @@ always at the height that it claims (etcd v3.5 wrote the two separately and dive
 waits for a sync: a power cut leaves an earlier height, and the later blocks are replayed from the
 log. If it leaves a hole instead (``holes``), the chain is rebuilt. Bodies stay in the log.
 
-Old states are pruned in order of height, each by the list of stale records that its block left. A
-block prunes at most two heights, so its work is bounded by the writes of two blocks. If the
-operator lowers the number of kept heights, the chain catches up while it runs.
+LevelDB holds the newest state and pages. The journal `replaced` holds what each recent block
+overwrote, which gives the states of older heights, and `changed` holds its writes for mirrors. Both
+are pruned by deleting files.
 """
 
 import logging
 import sys
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from threading import BoundedSemaphore
 from types import TracebackType
 from typing import Final, Self
 
 from twinledger.consensus import Index
+from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
-from twinledger.ledger.state import StateView
+from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
-from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
+from twinledger.storage.chain.caches import NewestState, ParentState
+from twinledger.storage.chain.changed_records import (
+    KEPT_CHANGES_BYTES,
+    encoded_parts,
+    numbered,
+    segment_bytes,
+)
 from twinledger.storage.chain.holes import discard, finish_discarding, first_missing_height
-from twinledger.storage.chain.reader import Bodies, ChainReader
+from twinledger.storage.chain.id_filter import SLOTS, IdFilter
+from twinledger.storage.chain.reader import Bodies, ChainReader, Companions
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    EXPIRY_KEY,
     OLDEST_KEY,
     PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
+    STATE_PREFIX,
     Change,
     changes_of,
+    consortium_key,
     decode_height,
-    decode_list,
     encode_height,
-    encode_list,
     history_key,
     index_changes,
+    page_changes,
     receipts_key,
-    replaced_key,
-    stale_key,
 )
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View, folder_exists
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged
+from twinledger.storage.disk.journal import Journal
+from twinledger.storage.disk.segment import Record
 from twinledger.storage.log.store import LogStore
 from twinledger.twins import state_kinds
 
@@ -57,94 +66,13 @@ WRITE_BUFFER_BYTES: Final = 16 << 20
 """LevelDB rewrites much of the chain after each full buffer. The disk reserve covers two."""
 KEPT_HEIGHTS: Final = 256
 """The default number of heights before the newest whose state can be proven."""
-MAX_PRUNED: Final = 2
-"""The most heights that one block prunes."""
+REPLACED: Final = "replaced"
+CHANGED: Final = "changed"
+"""The folders of the journals, within that of the chain."""
 MAX_SNAPSHOTS: Final = 256
 """The most open snapshots. Each keeps old values on disk while it is open."""
 
-RECORDS_MAX: Final = 4096
-
-GENERATION_BYTES: Final = 16 << 20
-"""The cache holds two generations, each of this size and one record more."""
-_ENTRY_BYTES: Final = 160
-"""The memory of a cached record besides its key and value."""
-
 logger = logging.getLogger(__name__)
-
-
-class ParentState:
-    """Execution's StateReader. Only for the thread that applies blocks.
-
-    Another thread could read a record, be overtaken by a block, and then cache the old value.
-
-    Records, and the absence of records, enter the young generation when they are read or written.
-    When that is full it becomes the old one, and what was not used since the last time is dropped.
-    """
-
-    def __init__(self, chain: ChainReader, generation_bytes: int = GENERATION_BYTES) -> None:
-        self.seen: Final = chain.seen
-        self.tally: Final = chain.tally
-        self.tree_page: Final = chain.trees.tree_page
-        self._chain = chain
-        self._generation_bytes = generation_bytes
-        self._young: dict[bytes, bytes | None] = {}
-        self._old: dict[bytes, bytes | None] = {}
-        self._young_bytes = 0
-
-    def get(self, key: bytes) -> bytes | None:
-        """Returns the value at a key of the agreed state."""
-        if key in self._young:
-            return self._young[key]
-        value = self._old.pop(key) if key in self._old else self._chain.get(key)
-        self._young[key] = value
-        self._count(len(key) + len(value or b"") + _ENTRY_BYTES)
-        return value
-
-    def advance(self, writes: Mapping[bytes, bytes | None]) -> None:
-        """Takes the writes of a block, once they are stored."""
-        for key, value in writes.items():
-            young = self._young
-            replaced = len(young[key] or b"") if key in young else -len(key) - _ENTRY_BYTES
-            young[key] = value  # hides the old generation's value, and outlives it
-            if grown := len(value or b"") - replaced:
-                self._count(grown)
-
-    def _count(self, added_bytes: int) -> None:
-        self._young_bytes += added_bytes
-        if self._young_bytes > self._generation_bytes:
-            self._old, self._young, self._young_bytes = self._young, {}, 0
-
-
-class NewestState:
-    """The newest state, of which each record is read from the disk once between two blocks.
-
-    Nothing is remembered across or during the write of a block, so a read never returns an older
-    value than the disk has: a revocation takes effect at once. Any thread may read.
-    """
-
-    def __init__(self, stored: StateView) -> None:
-        """Remembers nothing yet."""
-        self._stored = stored
-        self._records: dict[bytes, bytes | None] | None = {}
-
-    def get(self, key: bytes) -> bytes | None:
-        """Returns the value at a key of the agreed state."""
-        records = self._records  # if a write begins meanwhile, this one is never used again
-        if records is not None and key in records:
-            return records[key]
-        value = self._stored.get(key)
-        if records is not None and len(records) < RECORDS_MAX:
-            records[key] = value
-        return value
-
-    @contextmanager
-    def changing(self) -> Iterator[None]:
-        """Forgets everything, and remembers nothing while the caller changes the stored state."""
-        self._records = None
-        try:
-            yield
-        finally:
-            self._records = {}
 
 
 def open_database(path: Path, *, create: bool = False) -> Database:
@@ -165,11 +93,9 @@ def open_database(path: Path, *, create: bool = False) -> Database:
 class ChainSnapshot(ChainReader):
     """The chain and its state pinned at one height. Close it, or use it in a `with`."""
 
-    def __init__(
-        self, snapshot: Snapshot, bodies: Bodies, pages: PageCache, slots: BoundedSemaphore
-    ) -> None:
+    def __init__(self, snapshot: Snapshot, companions: Companions, slots: BoundedSemaphore) -> None:
         """Use `ChainStore.snapshot` instead."""
-        super().__init__(snapshot, bodies, pages)
+        super().__init__(snapshot, companions)
         self._snapshot = snapshot
         self._slots: BoundedSemaphore | None = slots
         self._applied = super().applied_height
@@ -182,6 +108,8 @@ class ChainSnapshot(ChainReader):
     def close(self) -> None:
         """Releases the snapshot. Closing twice is harmless."""
         self._snapshot.close()
+        self.replaced.close()
+        self.changed.close()
         slots, self._slots = self._slots, None
         if slots is not None:
             slots.release()
@@ -213,12 +141,19 @@ class ChainStore(ChainReader):
         kept_changes_bytes: int,
         check_read: CheckRead | None = None,
     ) -> None:
-        """Use `create` and `open` instead. Only an audit fills a chain that has no log."""
-        self._pages = PageCache()
-        super().__init__(database, bodies, self._pages)
-        self.parent_state: Final = ParentState(self)
-        """The state to execute the next block on. Only for the thread that applies."""
+        """Takes over a database. Use `open` instead: only an audit fills a chain without a log."""
         self._database = database
+        record = database.get(APPLIED_KEY)
+        self._applied = None if record is None else decode_height(record)
+        self._replaced, self._changed = open_journals(
+            database.path, self._applied, kept_changes_bytes
+        )
+        self._pages, self._ids = PageCache(), IdFilter(_latest_expiry_us(database), SLOTS)
+        companions = Companions(bodies, self._replaced, self._changed, self._pages, self._ids)
+        super().__init__(database, companions)
+        self._seeking = database.seeking()
+        self.parent_state: Final = ParentState(ChainReader(self._seeking, companions))
+        """The state to execute the next block on. Only for the thread that applies."""
         self.newest = NewestState(self)
         """The same state, for the records that admission reads again and again."""
         self._kept_heights = kept_heights
@@ -226,9 +161,10 @@ class ChainStore(ChainReader):
         self.check_read = check_read
         """Called at each read of a snapshot; None where reads are not limited."""
         self._slots = BoundedSemaphore(MAX_SNAPSHOTS)
-        self._applied: int | None = None
         self._oldest = 0
         self._head = b""
+        self._consortium: tuple[int, bytes] | None = None
+        """The newest height that changed the consortium's leaf, and that leaf."""
 
     @classmethod
     def create(cls, path: Path) -> None:
@@ -313,12 +249,25 @@ class ChainStore(ChainReader):
         """The height of the newest applied block; None before genesis is applied."""
         return self._applied
 
+    @property
+    def consortium_changed_at(self) -> int:
+        """The newest height that changed the consortium's leaf."""
+        return super().consortium_changed_at if self._consortium is None else self._consortium[0]
+
+    def consortium_at(self, height: int) -> bytes:
+        """Returns the consortium's leaf after a block, as any reader does."""
+        applied, newest = self._applied or 0, self._consortium  # the reverse order of `apply`
+        if newest is not None and newest[0] <= height <= applied:
+            return newest[1]
+        return super().consortium_at(height)
+
     def resume(self) -> None:
-        """Continues a chain that was built from a snapshot. Only audits do so without a log."""
-        height = self._applied = super().applied_height
-        if height is not None:
-            self._head = self.header(height).hash()
+        """Continues a stored chain. Only audits do so without checking it against a log."""
+        if self._applied is not None:
+            self._head = self.header(self._applied).hash()
             self._oldest = self.trees.oldest_height
+            changed_at = self.consortium_changed_at
+            self._consortium = changed_at, self.consortium_at(changed_at)
 
     def apply(self, execution: Execution, certified_height: int = sys.maxsize) -> None:
         """Writes all changes of the next block atomically.
@@ -334,24 +283,43 @@ class ChainStore(ChainReader):
         invariant(
             header.height == 0 or header.parent_hash == self._head, "each block follows its parent"
         )
-        oldest = next_oldest(self._oldest, header.height, self._kept_heights, certified_height)
-        with self.newest.changing():
-            self._database.write(self._changes(execution, oldest), sync=False)
-        self._applied, self._head, self._oldest = header.height, execution.header_hash, oldest
+        height, writes = header.height, execution.writes
+        # Proofs need a certified head, so its state is kept, however far certification lags behind.
+        oldest = max(self._oldest, min(height - max(self._kept_heights, 1), certified_height))
+        for consumed, expires_at_us in zip(execution.consumed, execution.expiries, strict=True):
+            self._ids.add(consumed.transaction_id, expires_at_us)
+        changes, replaced = self._changes(execution, oldest)
+        self._replaced.append(height, replaced)
+        if self._kept_changes_bytes:
+            self._changed.append(height, numbered(encoded_parts(writes)))
+        self._seeking.release()
+        with self.newest.changing(writes):
+            self._database.write(changes, sync=False)
+        if leaf := writes.get(CONSORTIUM_KEY):
+            self._consortium = height, leaf
+        self._applied, self._head, self._oldest = height, execution.header_hash, oldest
         self._pages.advance(execution.tree)
-        self.parent_state.advance(execution.writes)
+        self.parent_state.advance(writes)
+        self._replaced.drop_before(oldest + 1)
+        self._changed.drop_beyond(self._kept_changes_bytes)
 
-    def _changes(self, execution: Execution, oldest: int) -> list[Change]:
-        height = execution.header.height
-        changes = changes_of(execution)
-        changes += _tree_and_index_changes(self.parent_state, execution)
+    def _changes(self, execution: Execution, oldest: int) -> tuple[list[Change], list[Record]]:
+        """Returns the changes of a block to LevelDB, and the records that they replace."""
+        height, tree = execution.header.height, execution.tree
+        changes = changes_of(execution) + page_changes(tree.pages, tree.stale)
+        changes.append((OLDEST_KEY, encode_height(oldest)))
+        changes.append((EXPIRY_KEY, encode_height(self._ids.latest_us)))
         for subtree, subtree_hash in append(self.trees, height, execution.header_bytes).items():
             changes.append((history_key(subtree), subtree_hash))
-        changes += pruning_changes(self._database, self._oldest, oldest)
-        changes += keeping_changes(
-            self._database, height, execution.writes, self._kept_changes_bytes
-        )
-        return changes
+        replaced = [(PAGE_PREFIX + key, encode_page(page)) for key, page in tree.stale.items()]
+        indexed, stored = state_kinds.TABLE.indexed_prefixes, self.parent_state.get
+        for key, value in execution.writes.items():
+            previous = stored(key)
+            if key.startswith(indexed):
+                changes += index_changes(key, previous, value)
+            if previous is not None and previous != value:
+                replaced.append((STATE_PREFIX + key, previous))
+        return changes, replaced
 
     def prune_receipts(self, oldest: int) -> None:
         """Deletes the receipts of blocks before a height. Only for the thread that applies.
@@ -382,18 +350,24 @@ class ChainStore(ChainReader):
             raise LedgerError(Code.OVERLOADED, f"{MAX_SNAPSHOTS} reads are open")
         try:
             snapshot = self._database.snapshot(self.check_read)
-            return ChainSnapshot(snapshot, self._bodies, self._pages, self._slots)
+            # After the database's, so that they have its newest block.
+            replaced = self._replaced.snapshot(self.check_read)
+            changed = self._changed.snapshot(self.check_read)
+            companions = replace(self._companions, replaced=replaced, changed=changed)
+            return ChainSnapshot(snapshot, companions, self._slots)
         except BaseException:
             self._slots.release()
             raise
 
     def close(self) -> None:
         """Closes the files. Closing twice is harmless."""
+        self._seeking.release()
         self._database.close()
+        self._replaced.close()
+        self._changed.close()
 
     def _check(self, log: LogStore) -> bool:
         """Returns False for a hole that the log can fill. Raises for any other damage."""
-        self._applied = super().applied_height
         if self._applied is None:
             if self._database.last_key(b"", b"\xff") is not None:
                 raise damaged("The chain does not record its height", REBUILD_CHAIN)
@@ -411,6 +385,7 @@ class ChainStore(ChainReader):
             raise damaged(f"The header at height {missing} is missing", REBUILD_CHAIN)
         self._check_head(self._applied, log)
         self._check_trees(self._applied)
+        self.resume()
         return True
 
     def _check_head(self, height: int, log: LogStore) -> None:
@@ -422,7 +397,6 @@ class ChainStore(ChainReader):
             raise damaged(detail, REBUILD_CHAIN)
         if header.term != log.term(Index(height)):
             raise damaged(f"The block at height {height} is not the log's", REBUILD_CHAIN)
-        self._head = header.hash()
 
     def _check_trees(self, height: int) -> None:
         """Checks the tops of both trees against the newest header. Reads check the rest."""
@@ -431,47 +405,24 @@ class ChainStore(ChainReader):
             raise damaged(f"The state tree is not that of height {height}", REBUILD_CHAIN)
         if self.trees.history_hash(SubtreeId(0, height)) != leaf_hash(raw):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
-        self._oldest = self.trees.oldest_height
 
 
-def _tree_and_index_changes(parent: ParentState, execution: Execution) -> list[Change]:
-    """Returns a block's pages, the values that it replaces, and its changes to the indexes."""
-    height, tree = execution.header.height, execution.tree
-    changes: list[Change] = [
-        (PAGE_PREFIX + key, encode_page(page)) for key, page in tree.pages.items()
-    ]
-    stale = [PAGE_PREFIX + key for key in tree.stale]
-    indexed = state_kinds.TABLE.indexed_prefixes
-    for key, value in execution.writes.items():
-        previous = parent.get(key)
-        if key.startswith(indexed):
-            changes += index_changes(key, previous, value)
-        if previous is not None and previous != value:
-            stale.append(replaced_key(key, height))
-            changes.append((stale[-1], previous))
-    if stale:  # always, except for genesis: every other block replaces the root's page
-        changes.append((stale_key(height), encode_list(stale)))
-    return changes
+def open_journals(path: Path, applied: int | None, changes_bytes: int) -> tuple[Journal, Journal]:
+    """Opens the journals `replaced` and `changed` of a chain, as `Journal` does."""
+    following = 0 if applied is None else applied + 1
+    replaced = Journal(path / REPLACED, following)
+    return replaced, Journal(path / CHANGED, following, segment_bytes(changes_bytes))
 
 
-def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> int:
-    """Returns the oldest height whose state can be proven after the block of this height.
-
-    Proofs need a certified head, so the state of the newest certified height is kept, however far
-    certification lags behind.
-    """
-    # Keep at least one: this block's own list of stale records cannot be read yet.
-    wanted = min(height - max(kept_heights, 1), certified)
-    return max(oldest, min(oldest + MAX_PRUNED, wanted))
-
-
-def pruning_changes(view: View, oldest: int, reached: int) -> list[Change]:
-    """Returns the deletions that raise the oldest provable height from `oldest` to `reached`."""
-    changes: list[Change] = [(OLDEST_KEY, encode_height(reached))]
-    for height in range(oldest + 1, reached + 1):
-        record = view.get(stale_key(height))
-        if record is None:
-            detail = f"The list of what height {height} made stale is missing"
-            raise damaged(detail, REBUILD_CHAIN)
-        changes += [(key, None) for key in (*decode_list(record), stale_key(height))]
-    return changes
+def _latest_expiry_us(chain: View) -> int:
+    """Returns a time that is not before the expiry of any executed transaction."""
+    record = chain.get(EXPIRY_KEY)
+    if record is not None:
+        return decode_height(record)
+    reader = ChainReader(chain)  # of a snapshot or an earlier format, which have no expiries
+    if reader.applied_height is None:
+        return 0
+    leaves = chain.scan(consortium_key(0), consortium_key(reader.applied_height + 1))
+    lifetimes = [Consortium.decode(leaf).limits.max_lifetime_us for _, leaf in leaves]
+    longest_us = max(lifetimes, default=WIDEST_LIMITS.max_lifetime_us)
+    return reader.header(reader.applied_height).time_us + longest_us

@@ -1,7 +1,6 @@
 """Reads of the Merkle trees through a view of the database, and the cache of their pages."""
 
 from collections import OrderedDict
-from itertools import islice
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
@@ -20,23 +19,20 @@ from twinledger.storage.chain.records import (
     STATE_PREFIX,
     after_prefix,
     decode_height,
-    decode_list,
     history_key,
-    is_replaced,
-    replaced_key,
-    replaced_range,
-    split_replaced,
-    stale_key,
+    newest_page_key,
 )
 from twinledger.storage.disk.database import View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
+from twinledger.storage.disk.journal import JournalReader
 
 UPPER_DIGITS: Final = 4
 """The state tree's pages with at most this many digits are upper pages: 69,905 at the most."""
 MAX_LOWER_PAGES: Final = 24_576
 """A page takes 0.5 to 3.5 KiB."""
 _UPPER_KEY_SIZE: Final = HEIGHT_SIZE + 1 + UPPER_DIGITS
-_LAST_HEIGHT: Final = 2**64 - 1
+_REPLACED_PAGES_MAX: Final = 256
+_BEYOND_EVERY_HEIGHT: Final = 2**64
 
 
 class PageCache:
@@ -44,16 +40,24 @@ class PageCache:
 
     The page under a key never changes, so one cache serves every view of the database. Upper pages,
     which all blocks share, stay until a block replaces them; of the others the oldest are evicted.
+    A few replaced pages are kept too, because all proofs at one height need the same upper ones.
     """
 
     def __init__(self, max_lower_pages: int = MAX_LOWER_PAGES) -> None:
         self._upper: dict[PageKey, Page] = {}
         self._lower: OrderedDict[PageKey, Page] = OrderedDict()
         self._max_lower_pages = max_lower_pages
+        self._replaced: dict[PageKey, Page] = {}
 
     def get(self, key: PageKey) -> Page | None:
         """Returns a cached page, or None."""
-        return self._upper.get(key) or self._lower.get(key)
+        return self._upper.get(key) or self._lower.get(key) or self._replaced.get(key)
+
+    def add_replaced(self, key: PageKey, page: Page) -> None:
+        """Takes a page that a reader found among the replaced ones. For any thread."""
+        if len(self._replaced) >= _REPLACED_PAGES_MAX:
+            self._replaced = {}
+        self._replaced[key] = page
 
     def advance(self, update: TreeUpdate) -> None:
         """Takes the pages that a block wrote, and drops those that it made stale."""
@@ -77,28 +81,33 @@ class ChainTrees:
     StorageFailure if a read fails.
     """
 
-    def __init__(self, view: View, cache: PageCache) -> None:
+    def __init__(self, view: View, replaced: JournalReader, cache: PageCache) -> None:
         """`cache` is shared by all views of one database."""
+        self._replaced = replaced
         self._view = view
         self._cache = cache
 
     @property
     def oldest_height(self) -> int:
         """The oldest height whose state can be proven."""
-        return decode_height(self._view.get(OLDEST_KEY) or b"")
+        return max(
+            decode_height(self._view.get(OLDEST_KEY) or b""), self._replaced.heights.start - 1
+        )
 
     def tree_page(self, key: PageKey) -> Page:
         """Returns a page of the state tree or of a twin's."""
         return self._cache.get(key) or self._stored_page(key)
 
     def _stored_page(self, key: PageKey) -> Page:
-        record = self._view.get(PAGE_PREFIX + key)
+        newest, written = self._view.get(newest_page_key(key)), key[:HEIGHT_SIZE]
+        if newest is not None and newest.startswith(written):
+            return _decoded(key, newest[HEIGHT_SIZE:])
+        record = self._replaced.only_value(PAGE_PREFIX + key, _after(decode_height(written)))
         if record is None:
             raise damaged(f"{_page_name(key)} is missing", REBUILD_CHAIN)
-        try:
-            return decode_page(key, record)
-        except LedgerError as error:
-            raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
+        page = _decoded(key, record)
+        self._cache.add_replaced(key, page)
+        return page
 
     def history_hash(self, subtree: SubtreeId) -> bytes:
         """Returns the hash of a complete subtree of the history tree."""
@@ -110,37 +119,38 @@ class ChainTrees:
 
     def replaced_keys(self, height: int) -> tuple[bytes, ...]:
         """Returns the state keys whose values a block changed or removed, if still listed."""
-        record = self._view.get(stale_key(height))
-        stale = decode_list(record) if record is not None else ()
-        return tuple([split_replaced(key)[0] for key in stale if is_replaced(key)])
+        return tuple(
+            [key[len(STATE_PREFIX) :] for key in self._replaced.keys(STATE_PREFIX, height)]
+        )
 
     def value_at(self, key: bytes, height: int) -> bytes | None:
         """Returns the value that a key of the state had after a kept height.
 
         The key must have existed then: a block does not record the keys that it creates.
         """
-        later = self._view.scan(replaced_key(key, height + 1), replaced_key(key, _LAST_HEIGHT))
-        for _, value in islice(later, 1):
-            return value
-        return self._view.get(STATE_PREFIX + key)
+        replaced = self._replaced.first_value(STATE_PREFIX + key, _after(height))
+        return self._view.get(STATE_PREFIX + key) if replaced is None else replaced
 
     def values_at(self, prefix: bytes, height: int) -> dict[bytes, bytes]:
         """Returns the values after a kept height of all keys with a prefix that may have existed.
 
         Keys that a later block created are included; only their values reveal that.
         """
-        values: dict[bytes, bytes] = {}
-        # Not one scan: a key can have a replaced value for each kept height, and one is needed.
-        start, stop = replaced_range(prefix)
-        while first := next(self._view.scan(start, stop), None):
-            key, until = split_replaced(first[0])
-            if until > height:
-                values[key] = first[1]
-            start = replaced_key(key, _LAST_HEIGHT if until > height else height + 1)
         start = STATE_PREFIX + prefix
-        for record_key, value in self._view.scan(start, after_prefix(start)):
-            values.setdefault(record_key[len(STATE_PREFIX) :], value)
-        return values
+        values = dict(self._view.scan(start, after_prefix(start)))
+        values.update(self._replaced.first_values(start, _after(height)))
+        return {key[len(STATE_PREFIX) :]: value for key, value in values.items()}
+
+
+def _after(height: int) -> range:
+    return range(height + 1, _BEYOND_EVERY_HEIGHT)
+
+
+def _decoded(key: PageKey, record: bytes) -> Page:
+    try:
+        return decode_page(key, record)
+    except LedgerError as error:
+        raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 
 
 def _page_name(key: PageKey) -> str:

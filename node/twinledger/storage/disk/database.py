@@ -8,6 +8,7 @@ opened for too many open files, because that fails before anything is written. A
 opened by LevelDB's own thread, whose first error fails all later writes (db_impl.cc, bg_error_).
 """
 
+import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -38,6 +39,9 @@ _NO_ROOM: Final = ("No space left on device", "Disk quota exceeded")
 _MISSING: Final = ("No such file or directory", "does not exist")
 WRITE_BUFFER_BYTES: Final = 8 << 20
 """The default. At most two buffers are replayed into files at start: see the disk reserve."""
+_SEEK_NS: Final = 100_000
+"""The processor time that a lookup through an iterator may take on average."""
+_EXCESS_NS_MAX: Final = 5_000_000
 
 
 class View:
@@ -100,14 +104,85 @@ class View:
         return _translated(error, self._name, self._remedy, action)
 
 
-class Snapshot(View):
+class SeekBudget:
+    """Decides whether a lookup may use an iterator, for all views of one database.
+
+    An iterator that does not find its key steps over any number of deleted records, and reads a
+    block of every level, however large. So once such lookups have used more than their share of
+    processor time, plain ones take over until it is made up. Threads may lose each other's counts.
+    """
+
+    def __init__(self) -> None:
+        self._excess_ns = 0
+
+    def allows(self) -> bool:
+        """Counts a lookup, and returns whether it may use an iterator."""
+        self._excess_ns = max(0, self._excess_ns - _SEEK_NS)
+        return self._excess_ns < _EXCESS_NS_MAX
+
+    def spend(self, time_ns: int) -> None:
+        """Counts the processor time that an iterator took."""
+        self._excess_ns += time_ns
+
+
+class SeekingView(View):
+    """A view whose lookups cause no compactions.
+
+    LevelDB charges a `get` that consults several tables to the first one, and rewrites a table
+    after about a hundred charges (version_set.cc, allowed_seeks). No option turns that off. An
+    iterator is charged only once for each megabyte that it returns.
+
+    An iterator is used again, and goes on seeing the database as it was. So a view of the current
+    state must be released whenever that changes.
+    """
+
+    def __init__(self, source: Any, name: str, remedy: Remedy, budget: SeekBudget) -> None:
+        """Use `Database.seeking` instead."""
+        super().__init__(source, name, remedy)
+        self._budget = budget
+        self._idle: list[Any] = []
+        """The iterators that no thread is using."""
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value of a key, as View does."""
+        if not self._budget.allows():
+            return super().get(key)
+        began_ns = time.thread_time_ns()
+        try:
+            cursor = self._cursor()
+            cursor.seek(key)
+            value: bytes | None = cursor.value() if cursor.valid() and cursor.key() == key else None
+        except plyvel.Error as error:
+            raise self._translated(error, "read") from error
+        self._idle.append(cursor)
+        self._budget.spend(time.thread_time_ns() - began_ns)
+        return value
+
+    def release(self) -> None:
+        """Closes the iterators, which keep old data in memory and on disk."""
+        while self._idle:
+            self._idle.pop().close()
+
+    def _cursor(self) -> Any:
+        try:
+            return self._idle.pop()
+        except IndexError:
+            return self._source.raw_iterator(verify_checksums=True)
+
+
+class Snapshot(SeekingView):
     """The database as it was at one moment. It keeps old files on disk until it is closed."""
 
     def __init__(
-        self, source: Any, name: str, remedy: Remedy, check_read: CheckRead | None
+        self,
+        source: Any,
+        name: str,
+        remedy: Remedy,
+        budget: SeekBudget,
+        check_read: CheckRead | None,
     ) -> None:
         """Use `Database.snapshot` instead."""
-        super().__init__(source, name, remedy)
+        super().__init__(source, name, remedy, budget)
         self._check_read = check_read
 
     def get(self, key: bytes) -> bytes | None:
@@ -125,6 +200,7 @@ class Snapshot(View):
 
     def close(self) -> None:
         """Releases the snapshot. Closing twice is harmless."""
+        self.release()
         self._source.close()
 
 
@@ -161,6 +237,8 @@ class Database(View):
         except plyvel.Error as error:
             raise _translated(error, path.name, remedy, "open") from error
         super().__init__(source, path.name, remedy)
+        self.path = path
+        self._budget = SeekBudget()
         self._write_buffer_bytes = write_buffer_bytes
         self._failure: StorageFailure | LedgerError | None = None
         try:
@@ -227,7 +305,11 @@ class Database(View):
 
     def snapshot(self, check_read: CheckRead | None = None) -> Snapshot:
         """Returns the current state, pinned until the caller closes it."""
-        return Snapshot(self._source.snapshot(), self._name, self._remedy, check_read)
+        return Snapshot(self._source.snapshot(), self._name, self._remedy, self._budget, check_read)
+
+    def seeking(self) -> SeekingView:
+        """Returns a view of the current state for the thread that writes, which must release it."""
+        return SeekingView(self._source, self._name, self._remedy, self._budget)
 
     def close(self) -> None:
         """Closes the files. Closing twice is harmless."""

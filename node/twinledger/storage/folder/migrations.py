@@ -2,8 +2,14 @@
 
 from typing import Final
 
-from twinledger.files.migration import Format
+from twinledger.files.migration import Format, Migration
 from twinledger.storage.folder.draft import Draft
+from twinledger.storage.folder.format_6 import move_short_lived_records
 
-FORMAT: Final = Format[Draft](oldest=5)
+FORMAT: Final = Format[Draft](
+    oldest=5,
+    migrations=(
+        Migration("short-lived records leave the chain's LevelDB", move_short_lived_records),
+    ),
+)
 """Add a migration with every change of what the folder stores, a new index included."""

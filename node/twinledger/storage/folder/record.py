@@ -5,7 +5,7 @@ between; the first two and the last keep their meaning for ever, so that an old 
 unknown format from a damaged file.
 
     twinledger data folder
-    format 5
+    format 6
     node NODE
     chain 64 hex digits
     sha256 64 hex digits

@@ -6,7 +6,7 @@ the state. The twins' records in the state pin their trees and histories. Anythi
 snapshot is refused.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -23,17 +23,16 @@ from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.state_tree import PageWriter, update
 from twinledger.ledger.trees.state_tree_page import (
     EMPTY,
+    HEIGHT_SIZE,
     Branch,
     Page,
     PageKey,
     decode_page,
-    encode_page,
 )
-from twinledger.storage.chain.reader import Bodies, ChainReader
+from twinledger.storage.chain.reader import Bodies, ChainReader, Companions
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
-    PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
     Change,
     Location,
@@ -50,6 +49,8 @@ from twinledger.storage.chain.records import (
     header_key,
     history_key,
     index_changes,
+    newest_page_key,
+    page_changes,
     receipts_key,
     tally_changes,
     transaction_key,
@@ -58,7 +59,6 @@ from twinledger.storage.chain.records import (
     updates_prefix,
 )
 from twinledger.storage.chain.store import open_database
-from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import Database, View
 from twinledger.storage.disk.failure import FileLimitReached, OutOfFiles
 from twinledger.storage.snapshots.content import (
@@ -133,7 +133,7 @@ class _Installation:
         self._database = database
         self._manifest = manifest
         self._check_room = check_room
-        self._chain = ChainReader(database, bodies, PageCache())
+        self._chain = ChainReader(database, Companions(bodies))
         self._updates_listed = 0
         self._pages = _Pages(database)
 
@@ -211,7 +211,7 @@ class _Installation:
         parent: Branch | None = None
         for part in _batches(self._state_of(StateLeafKind)):
             done = update(self._pages, parent, head.height, dict(part))
-            self._put(_page_changes(done.pages, done.stale))
+            self._put(page_changes(done.pages, done.stale))
             parent = Branch(done.root, head.height)
         if parent is None or parent.hash != head.state_root:
             raise snapshot_invalid(f"its state is not that of height {head.height}")
@@ -226,7 +226,7 @@ class _Installation:
             writer = PageWriter(self._pages, twin.property_height)
             if writer.change_twin(twin.twin_id, EMPTY, 0, changes) != twin.property_root:
                 raise snapshot_invalid(f"the properties of twin {twin.twin_id} are wrong")
-            self._put(_page_changes(writer.pages))
+            self._put(page_changes(writer.pages))
             leaf_count += len(changes)
         if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of unknown twins")
@@ -343,7 +343,7 @@ class _Pages:
         self._view = view
 
     def tree_page(self, key: PageKey) -> Page:
-        return decode_page(key, self._view.get(PAGE_PREFIX + key) or b"")
+        return decode_page(key, (self._view.get(newest_page_key(key)) or b"")[HEIGHT_SIZE:])
 
 
 class _HistoryBuilder:
@@ -383,14 +383,6 @@ def _header(raw: bytes) -> BlockHeader:
         return BlockHeader.decode(raw)
     except LedgerError as error:
         raise snapshot_invalid("a header is not readable") from error
-
-
-def _page_changes(pages: Mapping[PageKey, Page], stale: Iterable[PageKey] = ()) -> Iterator[Change]:
-    # A stale page may be written again under the same key, so deletions come first.
-    for key in stale:
-        yield PAGE_PREFIX + key, None
-    for key, page in pages.items():
-        yield PAGE_PREFIX + key, encode_page(page)
 
 
 def _location_change(transaction_id: bytes, height: int, index: int) -> Change:

@@ -8,6 +8,7 @@ import pytest
 
 from scripts.benchmark.chain import Chain
 from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.storage.journals import forge
 from tests.support.storage.power import flip_bit, newest
 from tests.unit.maintenance.auditing.damage import edit, everything, first_finding, flipped
 from twinledger.ledger.errors import Code, LedgerError
@@ -15,8 +16,8 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    EXPIRY_KEY,
     OLDEST_KEY,
-    changed_records_key,
     encode_height,
     header_key,
     receipts_key,
@@ -53,9 +54,28 @@ def test_a_folder_passes_whatever_it_keeps_for_mirrors(folder: Path, budget_byte
 
 
 def test_a_wrong_record_for_mirrors_is_found_at_its_block(folder: Path) -> None:
-    edit(folder, "chain", changed_records_key(60, 0), flipped(40))
+    forge(folder / "chain/changed", 60, b"0", flipped(40))
     finding = first_finding(audit_folder(folder))
     assert (finding.height, finding.record) == (60, "records changed by block 60")
+
+
+def test_a_wrong_replaced_value_is_found_at_its_block(folder: Path) -> None:
+    forge(folder / "chain/replaced", 95, b"stwin/", flipped(10))
+    finding = first_finding(audit_folder(folder))
+    assert (finding.height, finding.record) == (95, "state at 'twin/pump-7' before height 95")
+
+
+@pytest.mark.parametrize("journal", ["replaced", "changed"])
+@pytest.mark.parametrize("offset", [3, 40])
+def test_a_flipped_bit_in_a_journal_is_found(folder: Path, journal: str, offset: int) -> None:
+    (file,) = (folder / "chain" / journal).iterdir()
+    flip_bit(file, file.stat().st_size - 30 * offset)
+    assert f"{journal}/{file.name}" in first_finding(audit_folder(folder)).problem
+
+
+def test_a_latest_expiry_that_would_let_a_duplicate_pass_is_found(folder: Path) -> None:
+    edit(folder, "chain", EXPIRY_KEY, lambda _: encode_height(5))
+    assert first_finding(audit_folder(folder)).record.startswith("latest expiry")
 
 
 def test_progress_reaches_the_last_height(folder: Path) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
+from tests.support.storage.journals import forge
 from tests.support.storage.snapshots import LIFETIME_US, joined, pruned, snapshot_of
 from tests.unit.maintenance.auditing.damage import edit, first_finding, flipped
 from twinledger.maintenance.auditing.audit import audit_folder
@@ -57,23 +58,22 @@ def test_damage_is_still_found(folder: Path, key: bytes, height: int | None) -> 
 
 def test_a_page_that_the_newest_state_needs_is_found(folder: Path) -> None:
     chain = Chain.open(folder)
-    pages = [key for key, _ in chain.stores.chain.view.scan(b"n", b"o")]
+    pages = [key for key, _ in chain.stores.chain.view.scan(b"q", b"r")]
     chain.close()
     edit(folder, "chain", pages[-1], flipped(20))
     assert "tree" in first_finding(audit_folder(folder)).record
 
 
-@pytest.mark.parametrize("kind", [b"n", b"g", RECEIPTS_FROM_KEY])
+@pytest.mark.parametrize("kind", [b"q", b"s", RECEIPTS_FROM_KEY])
 @pytest.mark.parametrize("change", [flipped(4), lambda _: None], ids=["flipped", "lost"])
 def test_retained_older_state_is_checked_against_its_blocks(
     kind: bytes, change: Callable[[bytes], bytes | None], folder: Path
 ) -> None:
     """Not what the newest state needs: what is proven of an older one, and what is let go by."""
-    chain = Chain.open(folder)
-    keys = [key for key, _ in chain.stores.chain.view.scan(kind, kind + b"\xff")]
-    chain.close()
-    recent = [key for key in keys if key >= kind + (130).to_bytes(8, "big")] or keys
-    edit(folder, "chain", recent[0], change)
+    if kind == RECEIPTS_FROM_KEY:
+        edit(folder, "chain", kind, change)
+    else:
+        forge(folder / "chain/replaced", 130, kind, change)
     report = audit_folder(folder)
     assert not report.sound
     assert report.findings.count == 1, report.findings.listed

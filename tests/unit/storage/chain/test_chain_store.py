@@ -113,9 +113,9 @@ def test_a_transaction_is_found_where_it_was_used_up(node: Node) -> None:
     node.commit({})
     node.commit({}, transactions=3)
     assert node.chain.location(transaction_id(2, 1)) == Location(2, 1)
-    assert node.chain.seen(transaction_id(2, 2))
+    assert node.chain.seen(transaction_id(2, 2), 2002)
     assert node.chain.location(transaction_id(2, 3)) is None
-    assert not node.chain.seen(transaction_id(2, 3))
+    assert not node.chain.seen(transaction_id(2, 3), 2002)
 
 
 def test_the_updates_of_a_twin_are_found_in_order_and_by_page(node: Node) -> None:

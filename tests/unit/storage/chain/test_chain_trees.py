@@ -10,7 +10,8 @@ import pytest
 from tests.support.ledger.refusals import refused
 from tests.support.ledger.trees import naive_state_root
 from tests.support.storage.executing import Node
-from tests.support.storage.power import Edit, put, removed
+from tests.support.storage.journals import forge
+from tests.support.storage.power import Edit, newest, put, removed, shorten
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.history_proof import verify_consistency, verify_inclusion
 from twinledger.ledger.trees.history_tree import SubtreeId
@@ -28,18 +29,20 @@ from twinledger.storage.chain.records import (
     OLDEST_KEY,
     PAGE_PREFIX,
     STATE_PREFIX,
+    encode_height,
     history_key,
-    replaced_key,
-    stale_key,
 )
 from twinledger.storage.chain.trees import PageCache
+from twinledger.storage.disk import journal
+from twinledger.storage.disk.database import SeekingView
 
 KEPT = 4
 State = dict[bytes, bytes]
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[Node]:
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+    monkeypatch.setattr(journal, "SEGMENT_BYTES", 3_000)  # a few blocks
     made = Node.create(tmp_path, KEPT)
     yield made
     made.close()
@@ -117,29 +120,22 @@ def test_a_restarted_node_proves_the_same_and_goes_on(node: Node) -> None:
 def test_pruning_leaves_nothing_behind(node: Node) -> None:
     for height in range(1, 60):
         node.commit({b"twin/%d" % (height % 7): b"%d" % height})
-    grouped = {
-        kind: sum(1 for _ in node.chain._view.scan(kind, bytes([kind[0] + 1])))
-        for kind in (b"g", b"n", b"o")
-    }
-    assert grouped[b"g"] == KEPT
-    assert grouped[b"o"] == KEPT
-    assert grouped[b"n"] <= 3 * (KEPT + 1)
+    assert len(list(node.chain.view.scan(b"q", b"r"))) <= 3
+    assert node.chain.replaced.heights.start > 40
+    assert len(list((node.folder / "chain" / "replaced").iterdir())) <= 3
+    node.commit({b"twin/%d" % number: None for number in range(7)})
+    assert [key for key, _ in node.chain.view.scan(b"q", b"r")] == [ROOT_PAGE]
 
 
-def test_retention_shrinks_by_two_heights_a_block_and_grows_as_blocks_come(node: Node) -> None:
+def test_retention_shrinks_at_once_and_grows_as_blocks_come(node: Node) -> None:
     node = node.restarted(100)
     states = grown(node, 20, random.Random(3))
     assert node.chain.trees.oldest_height == 0
     check_height(node, 0, states[0])
     node = node.restarted(2)
-    oldest = []
-    for _ in range(12):
+    for _ in range(20):
         node.commit({})
-        oldest.append(node.chain.trees.oldest_height)
-    assert oldest == [2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24]
-    for _ in range(8):
-        node.commit({})
-    assert node.chain.trees.oldest_height == 40 - 2
+        assert node.chain.trees.oldest_height == (node.chain.applied_height or 0) - 2
     node = node.restarted(10)
     node.commit({})
     assert node.chain.trees.oldest_height == 38
@@ -205,21 +201,16 @@ def test_upper_pages_are_not_read_again_from_the_disk(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node.commit({b"twin/%d" % n: b"" for n in range(100)})
-    read = list[bytes]()
-    get = node.chain._view.get
-
-    def noting(key: bytes) -> bytes | None:
-        read.append(key)
-        return get(key)
-
-    monkeypatch.setattr(node.chain._view, "get", noting)
+    read, get = list[bytes](), SeekingView.get
+    monkeypatch.setattr(SeekingView, "get", lambda view, key: read.append(key) or get(view, key))
     for n in range(20):
         node.commit({b"twin/%d" % n: b"new"})
-    assert [key for key in read if key.startswith(b"n")] == []
+    node.chain.parent_state.get(b"twin/absent")
+    assert read == [b"stwin/absent"]
 
 
 def written(*keys: PageKey, stale: tuple[PageKey, ...] = ()) -> TreeUpdate:
-    return TreeUpdate(bytes(32), dict.fromkeys(keys, EMPTY_PAGE), stale)
+    return TreeUpdate(bytes(32), dict.fromkeys(keys, EMPTY_PAGE), dict.fromkeys(stale, EMPTY_PAGE))
 
 
 @pytest.mark.parametrize(("prefix", "tree"), [(b"abcde", b""), (b"", b"a"), (b"", b"pump")])
@@ -234,24 +225,29 @@ def test_lower_pages_are_bounded_and_do_not_crowd_out_the_upper_ones(
     assert [cache.get(key) for key in keys] == [None, None, None, EMPTY_PAGE]
 
 
-def test_proofs_of_old_heights_do_not_fill_the_cache(node: Node) -> None:
-    check_height(node, 8, grown(node, 10, random.Random(6))[8])
-    assert node.chain._pages.get(page_key(8, b"")) is None
-    assert node.chain._pages.get(page_key(10, b"")) is not None
+def test_proofs_of_old_heights_do_not_fill_the_cache() -> None:
+    cache, newest = PageCache(2), page_key(1000, b"abcde")
+    cache.advance(written(newest))
+    keys = [page_key(height, b"") for height in range(1000)]
+    for key in keys:
+        cache.add_replaced(key, EMPTY_PAGE)
+    assert 0 < sum(cache.get(key) is not None for key in keys) <= 256
+    assert cache.get(newest) is not None
 
 
 # Damage: LevelDB finds the records whole, but they are not what was written.
 
 
-ROOT_PAGE = PAGE_PREFIX + page_key(5, b"")
+ROOT_PAGE = PAGE_PREFIX + b"\0"
+FIFTH = encode_height(5)
 
 
 @pytest.mark.parametrize(
     ("edit", "message"),
     [
         (removed(ROOT_PAGE), "page '' of height 5 is missing"),
-        (put(ROOT_PAGE, b"short"), "page '' of height 5 is not readable"),
-        (put(ROOT_PAGE, encode_page(EMPTY_PAGE)), "state tree is not that of height 5"),
+        (put(ROOT_PAGE, FIFTH + b"short"), "page '' of height 5 is not readable"),
+        (put(ROOT_PAGE, FIFTH + encode_page(EMPTY_PAGE)), "state tree is not that of height 5"),
         (removed(history_key(SubtreeId(0, 5))), "hash 5 of level 0 is missing"),
         (put(history_key(SubtreeId(0, 5)), bytes(32)), "does not end with height 5"),
         (put(history_key(SubtreeId(0, 5)), b"short"), "hash 5 of level 0 is missing"),
@@ -290,7 +286,7 @@ def below(database: plyvel.DB) -> bytes:
     [
         (lambda database: database.delete(below(database)), "is missing"),
         (
-            lambda database: database.put(below(database), encode_page(EMPTY_PAGE)),
+            lambda database: database.put(below(database), FIFTH + encode_page(EMPTY_PAGE)),
             "unexpected content",
         ),
         (put(STATE_PREFIX + b"twin/7", b"forged"), "height 5 does not match its root"),
@@ -305,15 +301,47 @@ def test_damage_below_the_root_is_found_on_proving(node: Node, edit: Edit, messa
     damaged.close()
 
 
-def test_a_forged_older_value_is_found_on_proving(node: Node) -> None:
-    damaged = Node(damaged_after(node, put(replaced_key(b"twin/7", 5), b"forged")))
-    with refused(Code.DATA_DAMAGED, "height 4 does not match its root"):
-        ChainProofs(damaged.chain).state(b"twin/7", 4)
+@pytest.mark.parametrize(
+    ("key", "value", "message"),
+    [
+        (b"stwin/7", b"forged", "height 4 does not match its root"),
+        (b"stwin/7", None, "height 4 does not match its root"),
+        (PAGE_PREFIX + page_key(4, b""), encode_page(EMPTY_PAGE), "unexpected content"),
+    ],
+)
+def test_a_forged_older_record_is_found_on_proving(node: Node, key, value, message) -> None:
+    folder = damaged_after(node, lambda _: None)
+    forge(folder / "chain" / "replaced", 5, key, lambda _: value)
+    damaged = Node(folder)
+    with refused(Code.DATA_DAMAGED, message):
+        [ChainProofs(damaged.chain).state(b"twin/%d" % n, 4) for n in range(30)]
     damaged.close()
 
 
-def test_a_lost_list_of_stale_pages_is_found_on_pruning(node: Node) -> None:
-    damaged = Node(damaged_after(node, removed(stale_key(2))), KEPT)
-    with refused(Code.DATA_DAMAGED, "height 2 made stale is missing"):
-        damaged.commit({})
-    damaged.close()
+# Power cuts: LevelDB and the journal each keep their own part of what was not synced.
+
+
+@pytest.mark.parametrize("chain_share", [0.0, 0.5, 1.0])
+@pytest.mark.parametrize("journal_share", [0.0, 0.5, 1.0])
+def test_after_a_power_cut_every_height_is_proven_rightly_or_is_pruned(
+    node: Node, chain_share: float, journal_share: float
+) -> None:
+    states = grown(node, 30, random.Random(8))
+    node.close()
+    segment = max((node.folder / "chain/replaced").glob("*.data"), key=lambda each: int(each.stem))
+    for file, share in (
+        (segment, journal_share),
+        (newest(node.folder / "chain", "*.log"), chain_share),
+    ):
+        shorten(file, int(file.stat().st_size * share))
+    node = Node(node.folder, KEPT)
+    applied, oldest = node.chain.applied_height or 0, node.chain.trees.oldest_height
+    assert (oldest == 30 - KEPT) == (chain_share == journal_share == 1)
+    for height in range(oldest, applied + 1):
+        check_height(node, height, states[height])
+    with refused(Code.PRUNED):
+        ChainProofs(node.chain).state(b"consortium", oldest - 1)
+    for _ in range(KEPT):
+        node.execute({b"twin/1": b"%d" % (node.chain.applied_height or 0)})
+    check_height(node, applied, states[applied])
+    node.close()

@@ -33,6 +33,8 @@ def cut_power_in_a_flush(data: Path, lost: int) -> dict[bytes, bytes]:
     state = dict(chain.stores.chain.scan(b""))
     chain.close()
     shutil.copy(newest(data / "chain", "*.log"), data.with_name("image"))
+    for journal in ("replaced", "changed"):
+        shutil.copytree(data / "chain" / journal, data.with_name("image") / journal, dirs_exist_ok=True)
     shutil.rmtree(data / "chain")
     data.with_name("image").rename(data / "chain")
     return state

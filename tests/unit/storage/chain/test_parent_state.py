@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.storage.executing import Node
-from twinledger.storage.chain.store import ParentState
+from twinledger.storage.chain.caches import ParentState
 from twinledger.storage.disk.failure import OutOfFiles
 
 
@@ -32,13 +32,13 @@ def test_it_answers_as_the_disk_does_and_stays_within_its_bytes(node: Node) -> N
 
 
 def test_a_record_is_read_from_the_disk_once(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    read, get = list[bytes](), node.chain.view.get
+    read, get = list[bytes](), node.chain._seeking.get
 
     def noting(key: bytes) -> bytes | None:
         read.append(key)
         return get(key)
 
-    monkeypatch.setattr(node.chain.view, "get", noting)
+    monkeypatch.setattr(node.chain._seeking, "get", noting)
     for value in (b"first", b"second"):
         node.chain.parent_state.get(b"twin/1")
         node.execute({b"twin/1": value})

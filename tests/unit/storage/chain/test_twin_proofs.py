@@ -12,6 +12,7 @@ from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import create, delete, relate, set_, unrelate, update
 from tests.support.proofs.stored_ledger import KEPT, StoredState
 from tests.support.reference.naive import naive_leaves, naive_whole_root
+from tests.support.storage.journals import forge
 from tests.support.storage.power import Edit, put, removed
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
@@ -22,7 +23,7 @@ from twinledger.ledger.trees.state_tree_page import (
     page_key,
 )
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.records import PAGE_PREFIX, STATE_PREFIX, replaced_key
+from twinledger.storage.chain.records import STATE_PREFIX, encode_height, newest_page_key
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
@@ -183,9 +184,7 @@ def test_pruning_leaves_nothing_of_a_twins_tree_behind(ledger: Ledger) -> None:
     for _ in range(KEPT):
         ledger.commit()
     view = ledger.stored.store._view
-    assert sum(1 for _ in view.scan(b"o", b"p")) == 0
-    pages = [key for key, _ in view.scan(b"n", b"o")]
-    assert [key for key in pages if key[9:].startswith(b"a\0")] == []
+    assert {key[:2] for key, _ in view.scan(b"q", b"r")} == {b"q\0"}
     check_height(ledger, ledger.proofs(), ledger.newest.header.height)
 
 
@@ -216,7 +215,7 @@ def test_a_record_of_a_twins_tree_is_not_asked_for_as_a_leaf_of_the_state(ledger
 RECORD = b"property/a/reported/p7"
 
 
-PAGE = PAGE_PREFIX + page_key(2, b"", b"a")
+PAGE = newest_page_key(page_key(2, b"", b"a"))
 
 
 def other_value(database: plyvel.DB) -> None:
@@ -224,12 +223,15 @@ def other_value(database: plyvel.DB) -> None:
     database.put(STATE_PREFIX + RECORD, database.get(STATE_PREFIX + RECORD)[:-1] + b"\x09")
 
 
-def edited(ledger: Ledger, edit: Edit) -> ChainProofs:
-    """The proofs of a node whose disk was changed while it was down."""
+def edited(ledger: Ledger, edit: Edit | bytes | None) -> ChainProofs:
+    """The proofs of a node whose LevelDB or replaced value was changed while it was down."""
     ledger.stored.close()
-    database = plyvel.DB(str(ledger.stored._folder / "chain"))
-    edit(database)
-    database.close()
+    folder = ledger.stored._folder / "chain"
+    if callable(edit):
+        with plyvel.DB(str(folder)) as database:
+            edit(database)
+    else:
+        forge(folder / "replaced", 2, STATE_PREFIX + RECORD, lambda _: edit)
     ledger.stored.open()
     return ledger.proofs()
 
@@ -240,8 +242,8 @@ def edited(ledger: Ledger, edit: Edit) -> ChainProofs:
         (removed(STATE_PREFIX + RECORD), 2),
         (put(STATE_PREFIX + RECORD, b"forged"), 2),
         (other_value, 2),
-        (removed(replaced_key(RECORD, 2)), 1),
-        (put(replaced_key(RECORD, 2), b"forged"), 1),
+        (None, 1),
+        (b"forged", 1),
     ],
 )
 def test_a_damaged_record_is_found_on_proving(ledger: Ledger, edit: Edit, height: int) -> None:
@@ -255,7 +257,8 @@ def test_a_damaged_record_is_found_on_proving(ledger: Ledger, edit: Edit, height
 
 
 @pytest.mark.parametrize(
-    "edit", [removed(PAGE), put(PAGE, b"short"), put(PAGE, encode_page(EMPTY_PAGE))]
+    "edit",
+    [removed(PAGE), put(PAGE, b"short"), put(PAGE, encode_height(2) + encode_page(EMPTY_PAGE))],
 )
 def test_a_damaged_page_is_found_on_proving_a_leaf(ledger: Ledger, edit: Edit) -> None:
     ledger.commit([create("a", *[set_(f"p{n}", n) for n in range(40)])])
@@ -267,6 +270,6 @@ def test_a_damaged_page_is_found_on_proving_a_leaf(ledger: Ledger, edit: Edit) -
 
 def test_a_damaged_page_is_named_by_its_twin(ledger: Ledger) -> None:
     ledger.commit([create("a", set_("x", 1))])
-    edited(ledger, removed(PAGE_PREFIX + page_key(1, b"", b"a")))
+    edited(ledger, removed(PAGE))
     with refused(Code.DATA_DAMAGED, "Twin a's page '' of height 1 is missing"):
         ledger.commit([update("a", set_("x", 2))])

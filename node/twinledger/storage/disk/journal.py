@@ -1,0 +1,267 @@
+"""Short-lived records by block, in files that are only appended to and then deleted whole.
+
+In LevelDB such records would be rewritten by every compaction, and deleted one by one. Here each is
+written once. The kept blocks are consecutive, and ``segment`` describes their files.
+
+A journal accompanies a LevelDB but is not part of its atomic batch. A block is appended first, so a
+killed process leaves the journal ahead, and opening cuts it back. Only a full segment is synced, so
+a power cut can leave the journal behind, and opening then empties it. It must therefore hold only
+what a node can do without.
+"""
+
+import logging
+import os
+import weakref
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+
+from twinledger.files import paths
+from twinledger.files.durable import sync_directory
+from twinledger.ledger.errors import invariant
+from twinledger.storage.disk.database import CheckRead
+from twinledger.storage.disk.durable_file import write_durably
+from twinledger.storage.disk.failure import (
+    OutOfFiles,
+    StorageFailure,
+    as_storage_failure,
+    os_failure,
+)
+from twinledger.storage.disk.segment import Entry, Index, Record, Segment
+
+SEGMENT_BYTES: Final = 8 << 20
+"""A segment ends with the block that brings it to this size."""
+_CACHED_INDEXES: Final = 6
+_DELETED_AT_ONCE: Final = 2
+"""The most segments that one call deletes, so that a lowered limit stalls no block."""
+
+logger = logging.getLogger(__name__)
+
+
+class JournalReader:
+    """Read access to the blocks of a journal. Any thread may read.
+
+    Any method raises LedgerError DATA_DAMAGED for data that does not read back as it was written,
+    and StorageFailure if a read fails.
+    """
+
+    def __init__(
+        self,
+        segments: tuple[Segment, ...] = (),
+        read_index: Callable[[Path, int], Index] = Index.read,
+        check_read: CheckRead | None = None,
+    ) -> None:
+        """Without arguments it has no blocks."""
+        self._segments = segments
+        self._read_index = read_index
+        self._check_read = check_read
+
+    @property
+    def heights(self) -> range:
+        """The heights of the kept blocks."""
+        segments = self._segments
+        return range(segments[0].first, segments[-1].stop) if segments else range(0)
+
+    def first_value(self, key: bytes, heights: range) -> bytes | None:
+        """Returns a key's value in the earliest of these blocks that has it."""
+        for segment, entry in self._search(self._segments, key, heights, whole=True):
+            return segment.value(entry)
+        return None
+
+    def only_value(self, key: bytes, heights: range) -> bytes | None:
+        """Returns the value of a key that at most one block has, searching new segments first."""
+        for segment, entry in self._search(reversed(self._segments), key, heights, whole=True):
+            return segment.value(entry)
+        return None
+
+    def first_values(self, prefix: bytes, heights: range) -> dict[bytes, bytes]:
+        """Returns the `first_value` of every key with a prefix."""
+        values = dict[bytes, bytes]()
+        for segment, entry in self._search(self._segments, prefix, heights, whole=False):
+            if entry.key not in values:
+                self._check(len(entry.key) + entry.size)
+                values[entry.key] = segment.value(entry)
+        return values
+
+    def keys(self, prefix: bytes, height: int) -> list[bytes]:
+        """Returns the keys with a prefix that a block has."""
+        entries = self._search(self._segments, prefix, range(height, height + 1), whole=False)
+        return [entry.key for _, entry in entries]
+
+    def close(self) -> None:
+        """Allows the files to be deleted. Closing twice is harmless."""
+        self._segments = ()
+
+    def _search(
+        self, segments: Iterable[Segment], prefix: bytes, heights: range, *, whole: bool
+    ) -> Iterator[tuple[Segment, Entry]]:
+        for segment in segments:
+            first, stop = segment.first, segment.stop
+            blocks = range(max(heights.start, first) - first, min(heights.stop, stop) - first)
+            if not blocks:
+                continue
+            self._check(0)
+            index = segment.index or self._read_index(segment.index_path, segment.stop - first)
+            for entry in index.search(prefix, blocks, whole=whole):
+                self._check(0)
+                yield segment, entry
+
+    def _check(self, size_bytes: int) -> None:
+        if self._check_read is not None:
+            self._check_read(size_bytes)
+
+
+class Journal(JournalReader):
+    """The files of one folder. Only one thread may change them."""
+
+    def __init__(self, folder: Path, following: int, segment_bytes: int | None = None) -> None:
+        """Opens a journal, so that the next block has the height `following`. It needs no room.
+
+        Raises:
+            LedgerError: DATA_DAMAGED.
+            StorageFailure: the disk failed.
+        """
+        with as_storage_failure(f"open the chain's folder '{folder.name}'"):
+            segments = _recovered(folder, following)
+        super().__init__(segments, lru_cache(_CACHED_INDEXES)(Index.read))
+        self._folder = folder
+        self._segment_bytes = SEGMENT_BYTES if segment_bytes is None else segment_bytes
+        self._file: int | None = None
+        self._failure: StorageFailure | None = None
+        self._dropped = deque[tuple[weakref.ref[Segment], Path, Path]]()
+        self.size_bytes = sum(each.size_bytes for each in segments)
+        """The size of the kept blocks."""
+
+    def snapshot(self, check_read: CheckRead | None = None) -> JournalReader:
+        """Returns a reader whose blocks stay on the disk until the caller closes it."""
+        return JournalReader(self._segments, self._read_index, check_read)
+
+    def append(self, height: int, records: Iterable[Record]) -> None:
+        """Adds the next block. Repeating the newest one has no effect.
+
+        Raises:
+            OutOfFiles: a file could not be opened; the same may be appended again.
+            StorageFailure: this write or an earlier one failed.
+        """
+        if self._failure is not None:
+            raise self._failure
+        if height in self.heights[-1:]:
+            return
+        invariant(height == self.heights.stop, "blocks are appended in order")
+        try:
+            with as_storage_failure(f"write to the chain's folder '{self._folder.name}'"):
+                self._append(records)
+        except StorageFailure as failure:
+            if not isinstance(failure, OutOfFiles):
+                self._failure = failure
+            raise
+
+    def drop_before(self, height: int) -> None:
+        """Drops the sealed segments that have only earlier blocks.
+
+        Raises:
+            StorageFailure: the disk failed.
+        """
+        while len(self._segments) > 1 and self._segments[0].stop <= height:
+            self._drop_oldest()
+        self._delete_dropped()
+
+    def drop_beyond(self, size_bytes: int) -> None:
+        """Drops the oldest segments until the others fit a size.
+
+        Raises:
+            StorageFailure: the disk failed.
+        """
+        while self.size_bytes > size_bytes:
+            if len(self._segments) == 1:
+                self._begin_segment()
+            self._drop_oldest()
+        self._delete_dropped()
+
+    def close(self) -> None:
+        """Closes the newest file. Closing twice is harmless."""
+        file, self._file = self._file, None
+        if file is not None:
+            os.close(file)
+
+    def _append(self, records: Iterable[Record]) -> None:
+        segment = self._segments[-1]
+        if segment.index is not None and segment.size_bytes >= max(1, self._segment_bytes):
+            os.fdatasync(self._opened())
+            write_durably(segment.index_path, segment.index.encode())
+            segment.index = None
+        if segment.index is None:
+            self._begin_segment()
+            self._append(records)
+            return
+        file = self._opened()
+        frame, lines = segment.frame(records)
+        unwritten = memoryview(frame)
+        while unwritten:
+            unwritten = unwritten[os.write(file, unwritten) :]
+        segment.index.add(lines)  # first, so that a reader who sees the block finds its lines
+        segment.stop += 1
+        segment.size_bytes += len(frame)
+        self.size_bytes += len(frame)
+
+    def _opened(self) -> int:
+        if self._file is None:
+            self._folder.mkdir(exist_ok=True)
+            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+            self._file = os.open(self._segments[-1].path, flags, 0o644)
+        return self._file
+
+    def _begin_segment(self) -> None:
+        self.close()
+        following = self.heights.stop
+        self._segments += (Segment(self._folder, following, following, index=Index()),)
+
+    def _drop_oldest(self) -> None:
+        oldest, self._segments = self._segments[0], self._segments[1:]
+        self.size_bytes -= oldest.size_bytes
+        self._dropped.append((weakref.ref(oldest), oldest.index_path, oldest.path))
+
+    def _delete_dropped(self) -> None:
+        """Deletes the files of dropped segments that no snapshot holds."""
+        for _ in range(min(_DELETED_AT_ONCE, len(self._dropped))):
+            segment, *files = dropped = self._dropped.popleft()
+            if segment() is not None:
+                self._dropped.append(dropped)
+                continue
+            try:
+                for file in files:
+                    file.unlink(missing_ok=True)
+            except OSError as error:
+                raise os_failure(f"prune the folder '{self._folder.name}'", error) from error
+
+
+def _recovered(folder: Path, following: int) -> tuple[Segment, ...]:
+    """Returns the consecutive segments that end before a height, and deletes all other files."""
+    files = set(folder.iterdir()) if paths.is_dir(folder) else set[Path]()
+    firsts = sorted(int(each.stem) for each in files if _is_segment(each))
+    firsts = [first for first in firsts if first < following]
+    segments = [Segment.scan(folder, firsts.pop(), following)] if firsts else []
+    if segments and segments[0].stop < following:
+        fields = {"folder": folder.name, "height": segments.pop().stop}
+        logger.warning("a power cut took recent records: starting them anew", extra=fields)
+    while segments and firsts:
+        sealed = Segment(folder, firsts.pop(), segments[-1].first)
+        if sealed.index_path not in files:
+            break
+        sealed.size_bytes = sealed.path.stat().st_size
+        segments.append(sealed)
+    kept = {each.path for each in segments} | {each.index_path for each in segments[1:]}
+    for file in files - kept:
+        file.unlink()
+    if files - kept:
+        sync_directory(folder)  # or a seal could come back for a segment that has changed
+    if not segments:
+        return (Segment(folder, following, following, index=Index()),)
+    os.truncate(segments[0].path, segments[0].size_bytes)
+    return tuple(reversed(segments))
+
+
+def _is_segment(path: Path) -> bool:
+    return path.suffix == ".data" and path.stem.isdecimal()
