@@ -10,11 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.execution.chain import UTILITY, two_members
-from tests.support.storage.executing import execution
 from tests.support.storage.power import flip_bit
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.members import CONSORTIUM_KEY
+from twinledger.execution.step import genesis_block
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import StorageFailure
@@ -226,8 +225,7 @@ def test_a_node_whose_stores_are_on_a_full_disk_starts_by_its_reserve(path: Path
     """The disk is full but for the reserve; opening the stores is what needs the room."""
     with DataFolder.open(path, reserve_bytes=RESERVE, free=lambda _: 0) as folder:
         stores = folder.open_stores()
-        leaf = {CONSORTIUM_KEY: two_members().consortium.encode()}
-        stores.chain.apply(execution(0, 0, folder.chain_id, leaf))
+        stores.chain.apply(genesis_block(two_members()))
         assert not (path / "reserve").exists()
         assert folder.disk.low
         stores.close()

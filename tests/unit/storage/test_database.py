@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import plyvel
@@ -9,7 +10,7 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.database import Database, SeekBudget
 from twinledger.storage.disk.failure import REPLACE_NODE, FailureExit, StorageFailure
 
 CACHE = 1 << 20
@@ -270,3 +271,40 @@ def test_the_options_that_find_damage_are_on(
     opened(tmp_path / "x").close()
     assert options["paranoid_checks"] is True
     assert options["create_if_missing"] is False
+
+
+def test_a_lookup_through_an_iterator_finds_only_its_own_key(tmp_path: Path) -> None:
+    with closing(Database(tmp_path / "d", REPLACE_NODE, create=True, cache_bytes=1)) as database:
+        database.write([(b"b", b"1"), (b"d", b""), (b"c", b"2"), (b"c", None)], sync=False)
+        view = database.seeking()
+        assert [view.get(key) for key in (b"a", b"b", b"c", b"d", b"e")] == [
+            None,
+            b"1",
+            None,
+            b"",
+            None,
+        ]
+        database.write([(b"b", b"new")], sync=False)
+        view.release()
+        assert view.get(b"b") == b"new"
+
+
+def test_lookups_in_a_snapshot_cause_no_compaction(tmp_path: Path) -> None:
+    """The newer table spans the keys of the older, so a plain lookup would be charged to it."""
+    for number, keys in enumerate(([b"b", b"m", b"y"], [b"a", b"z"])):
+        database = Database(tmp_path / "d", REPLACE_NODE, create=not number, cache_bytes=1)
+        database.write([(key, key) for key in keys], sync=False)
+        database.close()
+    with closing(Database(tmp_path / "d", REPLACE_NODE, cache_bytes=1)) as database:
+        tables = set((tmp_path / "d").glob("*.ldb"))
+        with closing(database.snapshot()) as snapshot:
+            assert {snapshot.get(b"m") for _ in range(3000)} == {b"m"}
+    assert len(tables) == 2
+    assert "Compacting" not in (tmp_path / "d" / "LOG").read_text()
+
+
+def test_slow_iterators_give_way_to_plain_lookups_until_their_time_is_made_up() -> None:
+    budget = SeekBudget()
+    assert budget.allows()
+    budget.spend(105_000_000)
+    assert [budget.allows() for _ in range(1001)] == [False] * 1000 + [True]

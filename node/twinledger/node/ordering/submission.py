@@ -35,14 +35,11 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.screening import Refusals, Screening
-from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
 ADMITTED_AT_ONCE: Final = 32
 """Transactions admitted in one turn of the event loop, which busy threads stretch fivefold."""
-LOCATED_INLINE: Final = MAX_INLINE
-"""Up to this many are looked up on the event loop, which is cheaper than using a thread."""
 _REFUSED: Final = Account("refused", "")
 """The account under which transactions that the leader refused are prepared again."""
 _EXPIRED_KEPT: Final = 100_000
@@ -56,10 +53,11 @@ class Locating:
 
     Each read of the disk hands the interpreter to another thread. On a busy node the loop would
     wait a millisecond or two for every transaction, and a leader whose turns are that long is
-    replaced. So a thread reads, and the blocks that are executed meanwhile are added to its answer.
+    replaced. So a thread reads what the chain's filter cannot rule out, and the blocks that are
+    executed meanwhile are added to its answer.
     """
 
-    def __init__(self, chain: ChainReader) -> None:
+    def __init__(self, chain: ChainStore) -> None:
         """Has no lookup open yet."""
         self._chain = chain
         self._clients = Line(2)  # leaves threads for peers and for other work
@@ -67,20 +65,19 @@ class Locating:
 
     @asynccontextmanager
     async def following(
-        self, transaction_ids: Sequence[TransactionId], party: Hashable = None
+        self, expiries: dict[TransactionId, int], party: Hashable = None
     ) -> AsyncIterator[Locations]:
         """Yields the locations of those that are in blocks, and keeps them current while entered.
 
-        A few are read at once. Otherwise a client's `party` waits for its turn; a peer has none.
+        A client's `party` waits for its turn at the disk; a peer has none.
         """
         key, locations = object(), Locations()
-        self._open[key] = set(transaction_ids), locations
+        self._open[key] = set(expiries), locations
         try:
-            if len(transaction_ids) <= LOCATED_INLINE:
-                locations.update(self._read(transaction_ids))
-            else:
+            may_hold = self._chain.may_hold
+            if possible := [each for each, at_us in expiries.items() if may_hold(each, at_us)]:
                 async with nullcontext() if party is None else self._clients.turn(party):
-                    locations.update(await asyncio.to_thread(self._read, transaction_ids))
+                    locations.update(await asyncio.to_thread(self._chain.locations, possible))
             yield locations
         finally:
             del self._open[key]
@@ -93,11 +90,6 @@ class Locating:
             for wanted, locations in self._open.values():
                 for each in wanted & in_block:
                     locations[each] = Location(height, indexes[each])
-
-    def _read(self, transaction_ids: Sequence[TransactionId]) -> Locations:
-        return {
-            each: location for each in transaction_ids if (location := self._chain.location(each))
-        }
 
 
 @dataclass(slots=True)
@@ -229,7 +221,7 @@ class Submission:
         held = deque(reserved or [0] * len(raws))
         try:
             prepared = await self.preparation.prepared(raws, caller)
-            async with self._locating.following(_ids(prepared), caller.party) as locations:
+            async with self._locating.following(_expiries(prepared), caller.party) as locations:
                 statuses = await self._submit_all(prepared, locations, caller, held)
         finally:
             self.pool.release(caller, sum(held))
@@ -284,7 +276,7 @@ class Submission:
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.notifier.reached(max(committed, led) if is_copy else led)
         refusals = list[tuple[int, LedgerError]]()
-        async with self._locating.following(_ids(prepared)) as locations:
+        async with self._locating.following(_expiries(prepared)) as locations:
             exposing = await self.screening.refusals(_new(prepared, locations), follower)
             async for piece in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
                 block = self._next_block(exposing, follower)
@@ -491,9 +483,10 @@ def _account(author: IdentityRecord, follower: NodeId | None = None) -> Account:
     return Account((author.member, author.role is Role.ADMIN), author.identity, follower)
 
 
-def _ids(prepared: Sequence[Prepared]) -> list[TransactionId]:
-    """Returns the ids of the transactions that have passed their checks."""
-    return [each.transaction.id for each in prepared if each.transaction and each.error is None]
+def _expiries(prepared: Sequence[Prepared]) -> dict[TransactionId, int]:
+    """Returns the expiries of the transactions that have passed their checks, by id."""
+    checked = [each.transaction for each in prepared if each.transaction and each.error is None]
+    return {each.id: each.expires_at_us for each in checked}
 
 
 def _new(prepared: Sequence[Prepared], locations: Locations) -> list[Prepared]:

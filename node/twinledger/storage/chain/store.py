@@ -12,6 +12,7 @@ are pruned by deleting files.
 
 import logging
 import sys
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from threading import BoundedSemaphore
@@ -24,6 +25,7 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
@@ -45,6 +47,7 @@ from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     STATE_PREFIX,
     Change,
+    Location,
     changes_of,
     consortium_key,
     decode_height,
@@ -260,6 +263,15 @@ class ChainStore(ChainReader):
         if newest is not None and newest[0] <= height <= applied:
             return newest[1]
         return super().consortium_at(height)
+
+    def locations(self, transaction_ids: Iterable[TransactionId]) -> dict[TransactionId, Location]:
+        """Returns the locations of those transactions that are in blocks."""
+        view = self._database.seeking()
+        try:
+            location = ChainReader(view, self._companions).location
+            return {each: at for each in transaction_ids if (at := location(each))}
+        finally:
+            view.release()
 
     def resume(self) -> None:
         """Continues a stored chain. Only audits do so without checking it against a log."""

@@ -308,7 +308,7 @@ class Database(View):
         return Snapshot(self._source.snapshot(), self._name, self._remedy, self._budget, check_read)
 
     def seeking(self) -> SeekingView:
-        """Returns a view of the current state for the thread that writes, which must release it."""
+        """Returns a view of the current state, which the caller must release."""
         return SeekingView(self._source, self._name, self._remedy, self._budget)
 
     def close(self) -> None:

@@ -200,18 +200,20 @@ async def test_a_batch_is_looked_up_beside_the_loop_and_misses_no_block_executed
     """Else the transaction would wait in the pool for a block that has passed."""
     with world(tmp_path) as here:
         raws, loop = [here.transaction(name) for name in "abc"], asyncio.get_running_loop()
-        now_us, read = time.time_ns() // 1000, Locating._read
+        store = here.chain.stores.chain
+        now_us, read = time.time_ns() // 1000, store.locations
 
         async def execute() -> None:
             (block,) = here.chain.extend([(EntryKind.BLOCK, encode_body(now_us, raws[:1]))])
             await here.submission.executed(block)
 
-        def overtaken(locating: Locating, ids: Any) -> Any:
-            locations = read(locating, ids)
+        def overtaken(ids: Any) -> Any:
+            locations = read(ids)
             asyncio.run_coroutine_threadsafe(execute(), loop).result(timeout=30)
             return locations
 
-        monkeypatch.setattr(Locating, "_read", overtaken)
+        monkeypatch.setattr(store, "locations", overtaken)
+        monkeypatch.setattr(store, "may_hold", lambda *_: True)
         statuses = [status for _, status in await here.submission.submit(raws, CALLER)]
         assert statuses == [Location(1, 0), Waiting(), Waiting()]
 
@@ -232,11 +234,25 @@ async def test_a_transaction_that_is_executed_while_its_batch_is_admitted_is_not
 
 
 @looped
+async def test_only_a_repeated_transaction_is_looked_up_on_the_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with world(tmp_path) as here:
+        store, raws = here.chain.stores.chain, [here.transaction(name) for name in "abc"]
+        body = encode_body(time.time_ns() // 1000, raws[:1])
+        await here.submission.executed(*here.chain.extend([(EntryKind.BLOCK, body)]))
+        counts, read = list[int](), store.locations
+        monkeypatch.setattr(store, "locations", lambda ids: counts.append(len(ids)) or read(ids))
+        statuses = [status for _, status in await here.submission.submit(raws, CALLER)]
+        assert (statuses, counts) == ([Location(1, 0), Waiting(), Waiting()], [1])
+
+
+@looped
 async def test_a_lookup_keeps_nothing_of_a_block_but_its_own_transactions(tmp_path: Path) -> None:
     """A thousand open lookups each held a copy of every block."""
     with world(tmp_path) as here:
         locating = Locating(here.chain.stores.chain)
         own, other = TransactionId(b"o" * 32), TransactionId(b"x" * 32)
-        async with locating.following([own]) as locations:
+        async with locating.following({own: 2**62}) as locations:
             locating.executed(7, [(other, 0), (own, 1)])
         assert locations == {own: Location(7, 1)}

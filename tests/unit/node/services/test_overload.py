@@ -21,7 +21,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.node.calls.admission_control import CallSender
-from twinledger.node.ordering import preparation, submission
+from twinledger.node.ordering import preparation
 from twinledger.node.services.ledger_service import MAX_BATCH, LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -142,7 +142,6 @@ async def test_one_turn_of_the_loop_admits_one_batch_however_many_wait(
     """Four streams made turns of 0.3 s, and the overloaded leader was replaced."""
     node = start()
     threads = node.here.submission.preparation.executor = Waiting()
-    monkeypatch.setattr(submission, "LOCATED_INLINE", 5)  # or threads would space them by chance
     batches = asyncio.gather(*(node.batch(5) for _ in range(4)))
     await until(lambda: len(threads.given) == 4)
     threads.work()

@@ -34,7 +34,9 @@ def cut_power_in_a_flush(data: Path, lost: int) -> dict[bytes, bytes]:
     chain.close()
     shutil.copy(newest(data / "chain", "*.log"), data.with_name("image"))
     for journal in ("replaced", "changed"):
-        shutil.copytree(data / "chain" / journal, data.with_name("image") / journal, dirs_exist_ok=True)
+        shutil.copytree(
+            data / "chain" / journal, data.with_name("image") / journal, dirs_exist_ok=True
+        )
     shutil.rmtree(data / "chain")
     data.with_name("image").rename(data / "chain")
     return state

@@ -55,4 +55,4 @@ def test_new_transactions_are_not_looked_up_on_the_disk_even_after_a_restart(tmp
     monkeypatch.setattr(SeekingView, "get", lambda view, key: read.append(key) or get(view, key))
     with closing(Chain.open(tmp_path / "data")) as chain:
         chain.grow(5)
-    assert {key[:1] for key in read} == {b"s", b"q"}
+    assert {b"s", b"t"} & {key[:1] for key in read} == {b"s"}
