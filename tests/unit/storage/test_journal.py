@@ -111,6 +111,18 @@ def test_a_missing_file_shortens_the_journal_and_leaves_no_gap(tmp_path, pattern
         assert content(journal) == {height: blocks[height] for height in range(first, 25)}
 
 
+def test_a_check_finds_any_changed_bit(tmp_path):
+    filled(tmp_path, range(5, 12))
+    for file in files(tmp_path):
+        for offset in range(0, file.stat().st_size, 5):
+            flip_bit(file, offset)
+            with refused(Code.DATA_DAMAGED, file.name), opened(tmp_path, 12) as journal:
+                journal.check()
+            flip_bit(file, offset)
+    with opened(tmp_path, 12) as journal:
+        journal.check()
+
+
 def test_no_changed_bit_gives_a_wrong_record(tmp_path):
     blocks = filled(tmp_path, range(5, 12))
     noticed = set[Path]()

@@ -220,6 +220,8 @@ class _Audit:
         """Has the chain's journals compared with each block as the replay stores it."""
         try:
             journals = open_journals(self.folder / "chain", applied, 0)
+            for journal in journals:
+                journal.check()
         except LedgerError as error:
             self._report_damage(None, "chain", "its recent records", error)
             return
@@ -296,7 +298,7 @@ class _Audit:
 
     def _compare(self, replay: Replay, chain: View, applied: int) -> None:
         receipts_from = self._receipts_from(chain)
-        tolerance = Tolerance(replay.database, replay.start, receipts_from)
+        tolerance = Tolerance(replay.database, replay.start, receipts_from, replay.latest_expiry_us)
         faults = differences(replay.database, chain, replay.written, tolerance)
         if replay.height < applied:
             self.notes.append(

@@ -57,35 +57,24 @@ def differences(
 def journal_differences(
     replay: Replay, execution: Execution, journals: tuple[JournalReader, JournalReader]
 ) -> Iterator[Finding]:
-    """Yields the findings for the block that was just replayed, where the journals have it.
-
-    Raises:
-        StorageFailure: the disk cannot be read.
-    """
+    """Yields the findings for the block that was just replayed, where the journals have it."""
     height, (replaced, changed) = execution.header.height, journals
-    block, comparable = (
-        range(height, height + 1),
-        Tolerance(replay.database, replay.start, 0).replaced,
-    )
-    try:
-        if height in changed.heights:
-            parts = dict(numbered(encoded_parts(execution.writes)))
-            if changed.first_values(b"", block) != parts:
-                yield Finding(height, "chain", f"records changed by block {height}", _DIFFERS)
-        if height in replaced.heights:
-            expected, stored = (
-                dict(starmap(comparable, each.first_values(b"", block).items()))
-                for each in (replay.chain.replaced, replaced)
-            )
-            for key in sorted(expected.keys() | stored.keys()):
-                if expected.get(key) != stored.get(key):
-                    problem = (
-                        _SURPLUS if key not in expected else _DIFFERS if key in stored else _MISSING
-                    )
-                    yield Finding(height, "chain", name_replaced(key, height), problem)
-    except LedgerError as error:
-        problem = f"cannot be read: {error.detail}"
-        yield Finding(height, "chain", f"recent records of block {height}", problem)
+    block = range(height, height + 1)
+    if height in changed.heights:
+        parts = dict(numbered(encoded_parts(execution.writes)))
+        if changed.first_values(b"", block) != parts:
+            yield Finding(height, "chain", f"records changed by block {height}", _DIFFERS)
+    if height in replaced.heights:
+        comparable = Tolerance(replay.database, replay.start).replaced
+        expected, stored = (
+            dict(starmap(comparable, each.first_values(b"", block).items()))
+            for each in (replay.chain.replaced, replaced)
+        )
+        for key in sorted(expected.keys() | stored.keys()):
+            if expected.get(key) != stored.get(key):
+                problem = _DIFFERS if key in stored else _MISSING
+                name = name_replaced(key, height)
+                yield Finding(height, "chain", name, problem if key in expected else _SURPLUS)
 
 
 def _surplus(pairs: Iterable[tuple[bytes, bytes]], tolerance: Tolerance) -> Iterator[Finding]:

@@ -14,6 +14,7 @@ from typing import Final
 from twinledger.files import paths
 from twinledger.maintenance.auditing.heads import name_head_record
 from twinledger.storage.chain.record_names import name_record
+from twinledger.storage.chain.store import CHANGED, REPLACED
 from twinledger.storage.disk.database import Database, View
 from twinledger.storage.disk.failure import REPLACE_NODE
 from twinledger.storage.heads.records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_PREFIX
@@ -25,8 +26,11 @@ ADVICE: Final = {
     "last_exit.json": "advice: it records how the last run ended; nothing depends on it",
     "log.marker": "one slot of two: a power cut can tear one, and the other is used",
     "head.mark": "one slot of two: the other is used, and the node resumes signing from it",
+    "chain: latest expiry of the executed transactions": (
+        "advice: a later time, or none, only costs lookups; an audit finds an earlier one"
+    ),
 }
-"""Files in which a flipped byte is harmless, each with the reason."""
+"""Files and records in which a flipped byte is harmless, each with the reason."""
 LOST_ADVICE: Final = {
     NEWEST_KEY: "advice: the members keep certifying, and the others hold it as well",
     SEEN_PREFIX: "advice: it comes again when that witness signs again",
@@ -42,8 +46,11 @@ _LOG_RECORDS: Final = {
 }
 _NO_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old"})
 """LevelDB's own diagnostic log and lock."""
-_STORE_FILES: Final = {"*.ldb": 8, "*.log": 2, "MANIFEST-*": 2, "CURRENT": 2}
-"""LevelDB's other files, each with a divisor: the byte at size // divisor is flipped.
+_STORE_FILES: Final = {
+    **{"*.ldb": 8, "*.log": 2, "MANIFEST-*": 2, "CURRENT": 2},
+    **{f"{each}/*.{kind}": 2 for each in (REPLACED, CHANGED) for kind in ("data", "index")},
+}
+"""A store's other files, each with a divisor: the byte at size // divisor is flipped.
 
 A table begins with its records. They are followed by a filter, whose damage LevelDB does not report
 because it can do without; in the smallest tables the filter lies in the middle.
@@ -74,9 +81,11 @@ def damages(folder: Path, opened: Path) -> Iterator[Damage]:
     for store in stores:
         name = store.name
         for kind, key in _samples(opened / name).items():
-            yield Damage(_record(name, kind, key), "a byte flipped", _flip_record(name, key))
-            advice = LOST_ADVICE.get(kind, "") if name == "heads" else ""
-            yield Damage(_record(name, kind, key), "lost", _lose_record(name, key), advice)
+            target = _record(name, kind, key)
+            advice = ADVICE.get(target, "")
+            yield Damage(target, "a byte flipped", _flip_record(name, key), advice)
+            advice = LOST_ADVICE.get(kind, "") if name == "heads" else advice
+            yield Damage(target, "lost", _lose_record(name, key), advice)
     for store in stores:
         for pattern, parts in _STORE_FILES.items():
             if any(_filled(store, pattern)):

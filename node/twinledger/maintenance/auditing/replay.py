@@ -39,6 +39,7 @@ class Replay:
     start: int = 0
     """The height that execution began from."""
     transactions: int = 0
+    latest_expiry_us: int = 0
     applied: Callable[[Execution], None] | None = None
     """Called with each block after it is stored."""
     _ahead: list[tuple[Block, list[Future[Prepared]]]] = field(default_factory=list)
@@ -129,6 +130,7 @@ class Replay:
         self.chain.apply(execution)
         height = execution.header.height.to_bytes(8, "big")
         self.written.write([(key, height) for key in execution.writes], sync=False)
+        self.latest_expiry_us = max([self.latest_expiry_us, *execution.expiries])
         if self.applied is not None:
             self.applied(execution)
 

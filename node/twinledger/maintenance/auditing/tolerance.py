@@ -26,6 +26,7 @@ from twinledger.storage.chain.records import (
     PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
     decode_receipts,
+    encode_height,
     header_key,
 )
 from twinledger.storage.disk.database import View
@@ -39,11 +40,13 @@ class Tolerance:
         expected: The chain that the replay produced.
         start: The height where the replay began; 0 for genesis.
         receipts_from: The oldest height whose receipts the node claims to keep.
+        latest_expiry_us: The latest expiry of the replayed transactions.
     """
 
     expected: View
     start: int
-    receipts_from: int
+    receipts_from: int = 0
+    latest_expiry_us: int = 0
 
     def allows(self, key: bytes, value: bytes | None, record: bytes | None) -> bool:
         """Returns whether the node may have `record` where `value` is expected; None is absent."""
@@ -54,7 +57,9 @@ class Tolerance:
         if kind == b"r":
             return self._receipts(height or 0, value, record)
         if key == EXPIRY_KEY:
-            return self._expiry(value, record)
+            # Any later time is as good, and a node estimates one if the record is missing.
+            earliest = encode_height(self.latest_expiry_us)
+            return record is None or (len(record) == len(earliest) and record >= earliest)
         if self.start == 0:
             return False
         if kind == PAGE_PREFIX and value is not None and record is not None:
@@ -75,12 +80,6 @@ class Tolerance:
             return renamed, rename_branches(decode_page(key[1:], record), self._height)
         except LedgerError:
             return renamed, record  # undecodable, so it equals no decoded record
-
-    def _expiry(self, value: bytes | None, record: bytes | None) -> bool:
-        """Any later time is as good. A replay from a snapshot has only an estimate itself."""
-        if record is None:
-            return True
-        return len(record) == HEIGHT_SIZE and (self.start > 0 or record >= (value or b""))
 
     def _height(self, height: int) -> int:
         return max(height, self.start)

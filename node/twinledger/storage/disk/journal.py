@@ -90,6 +90,11 @@ class JournalReader:
         entries = self._search(self._segments, prefix, range(height, height + 1), whole=False)
         return [entry.key for _, entry in entries]
 
+    def check(self) -> None:
+        """Checks all files against their checksums."""
+        for segment in self._segments:
+            segment.check()
+
     def close(self) -> None:
         """Allows the files to be deleted. Closing twice is harmless."""
         self._segments = ()

@@ -129,6 +129,22 @@ class Segment:
             raise _damaged(self.path)
         return value
 
+    def check(self) -> None:
+        """Reads every byte of its files.
+
+        Raises:
+            LedgerError: DATA_DAMAGED.
+            StorageFailure: the read failed.
+        """
+        blocks = self.stop - self.first
+        if not blocks:
+            return
+        index = self.index or Index.read(self.index_path, blocks)
+        if self.scan(self.folder, self.first, self.stop).index != index:
+            raise _damaged(self.path)
+        for entry in index.search(b"", range(blocks), whole=False):
+            self.value(entry)
+
     def frame(self, records: Iterable[Record]) -> tuple[bytes, bytes]:
         """Returns the frame of the next block, and its lines."""
         start = offset = self.size_bytes + _HEADER_BYTES

@@ -32,6 +32,7 @@ def test_all_damage_is_found_unless_nothing_depends_on_it(exercises: list[dict[s
 def test_every_kind_of_record_and_file_is_damaged(exercises: list[dict[str, Any]]) -> None:
     kinds = {e["damaged"] for e in exercises}
     assert {"chain/*.log", "chain/*.ldb", "chain/MANIFEST-*", "chain/CURRENT"} <= kinds
+    assert {"chain/replaced/*.data", "chain/changed/*.data"} <= kinds
     assert {"manifest of a snapshot", "chunk of a snapshot"} <= kinds
     assert {"log/*.log", "log/*.ldb", "folder", "boot", "genesis.json", "log.marker"} <= kinds
     for how in ("a byte flipped", "lost"):
