@@ -14,7 +14,6 @@ from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX
 from twinledger.node.peers.coalescing import Coalescer
 from twinledger.v1.peer_service_pb2 import (
-    ConsensusBatch,
     ConsensusMessage,
     CosignatureBatch,
     ExchangeRequest,
@@ -40,7 +39,8 @@ class Outbox:
         self.coalescer: Final = Coalescer(self._add_message)
         self.filled: Final = asyncio.Event()
         self._lost = lost
-        self._messages = deque[ConsensusMessage]()  # encoded, so that their full size is counted
+        self._messages = deque[tuple[ConsensusMessage, int]]()
+        """Encoded, each with its size: protobuf serializes a whole message to measure it."""
         self._message_bytes = 0
         self._cosignatures = deque[HeadCosignature](maxlen=COSIGNATURES_MAX)
         self._asks = self._hurries = False
@@ -54,7 +54,7 @@ class Outbox:
         ):
             self._lost()
             return
-        self._messages.append(wire)
+        self._messages.append((wire, size))
         self._message_bytes += size
         self.filled.set()
 
@@ -75,7 +75,7 @@ class Outbox:
     def take(self) -> ExchangeRequest | None:
         """Removes and returns the next message of the stream; None if nothing is queued."""
         if self._messages:
-            return ExchangeRequest(consensus=ConsensusBatch(messages=self._take_messages()))
+            return self._take_messages()
         if self._cosignatures or self._asks or self._hurries:
             batch = CosignatureBatch(
                 cosignatures=self._cosignatures, asks=self._asks, hurries=self._hurries
@@ -86,19 +86,20 @@ class Outbox:
         call, self._leadership_call = self._leadership_call, None
         return None if call is None else ExchangeRequest(leadership_call=call)
 
-    def _take_messages(self) -> list[ConsensusMessage]:
+    def _take_messages(self) -> ExchangeRequest:
         """Dequeues a bounded batch: one gRPC message costs more than many consensus messages."""
-        batch, size, entries = list[ConsensusMessage](), 0, 0
+        request, total, entries = ExchangeRequest(), 0, 0
+        batch = request.consensus.messages
         while self._messages:
-            message = self._messages[0]
-            size += message.ByteSize()
+            message, size = self._messages[0]
+            total += size
             entries += 1 + len(message.append.entries)
-            if batch and (size > MAX_BATCH_BYTES or entries > MESSAGES_MAX):
+            if batch and (total > MAX_BATCH_BYTES or entries > MESSAGES_MAX):
                 break
             self._messages.popleft()
-            self._message_bytes -= message.ByteSize()
-            batch.append(message)
-        return batch
+            self._message_bytes -= size
+            batch.add().CopyFrom(message)
+        return request
 
     def clear(self) -> None:
         """Drops everything that is held or queued."""
