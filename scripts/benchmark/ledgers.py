@@ -75,7 +75,8 @@ def built(twins: int, updates: int = 0) -> Layout:
             else:
                 settings = {"storage": {"snapshot_every": 0}}
                 _fill(create(path, ledger.NODES, name="growth", settings=settings), twins)
-            path.rename(cached)
+            if not cached.exists():  # another process may have built it meanwhile
+                path.rename(cached)
     return Layout.load(cached)
 
 
@@ -204,8 +205,9 @@ def copy_of(cached: Layout, folder: Path) -> Layout:
 
 
 def _link_or_copy(source: str, target: str) -> None:
-    """Links LevelDB's tables, which never change, where the file system allows; copies the rest."""
-    if source.endswith(".ldb") and Path(source).stat().st_dev == Path(target).parent.stat().st_dev:
+    """Links LevelDB's tables and the disk reserve, if the file system allows; copies the rest."""
+    never_changes = source.endswith((".ldb", "/reserve"))
+    if never_changes and Path(source).stat().st_dev == Path(target).parent.stat().st_dev:
         os.link(source, target)
     else:
         shutil.copy2(source, target)
