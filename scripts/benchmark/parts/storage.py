@@ -12,11 +12,11 @@ block, and subtracted. Counting begins and ends when LevelDB has no compaction l
 import json
 import os
 import tempfile
-import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from time import process_time_ns, thread_time_ns
 from typing import Any, Final, Self
 from unittest.mock import patch
 
@@ -34,6 +34,8 @@ from twinledger.execution.step import limits_of, step
 _EMPTY_CALLS: Final = 50
 _OPENERS: Final = frozenset({"iterator", "raw_iterator", "snapshot", "prefixed_db"})
 """The methods of plyvel whose results read, too."""
+_ACCESSORS: Final = frozenset({"valid", "key", "value"})
+"""They only return what an iterator has found, which takes far less time than timing it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +79,7 @@ class Stopwatch:
 
     def timed(self, function: Callable[..., Any]) -> Callable[..., Any]:
         """Returns the function, with its calls added to this stopwatch."""
-        clock = time.thread_time_ns
+        clock = thread_time_ns
 
         def call(*arguments: Any, **options: Any) -> Any:
             started = clock()
@@ -105,7 +107,8 @@ class Timed:
         def opening(*arguments: Any, **options: Any) -> Timed:
             return Timed(timed(*arguments, **options), self._watch)
 
-        setattr(self, name, opening if name in _OPENERS else timed)
+        method = opening if name in _OPENERS else timed
+        setattr(self, name, attribute if name in _ACCESSORS else method)
         return getattr(self, name)
 
     def __enter__(self) -> Self:
@@ -219,7 +222,7 @@ class Meter:
 
 
 def _other_threads_ns() -> int:
-    return time.process_time_ns() - time.thread_time_ns()
+    return process_time_ns() - thread_time_ns()
 
 
 def measure(folder: Path, twins: int, age: int, parts: Iterable[int]) -> Iterator[Cost]:

@@ -1,7 +1,6 @@
 """Ledgers are aged without consensus, and storage is timed without the cost of timing it."""
 
 import itertools
-import time
 
 import pytest
 
@@ -26,7 +25,7 @@ def test_an_aged_ledger_continues_a_younger_one_and_leaves_it_as_it_was():
 
 
 def test_a_clock_that_only_its_own_readings_advance_shows_no_cost(tmp_path, monkeypatch):
-    monkeypatch.setattr(time, "thread_time_ns", itertools.count(step=1000).__next__)
+    monkeypatch.setattr(storage, "thread_time_ns", itertools.count(step=1000).__next__)
     _, cost = storage.measure(tmp_path / "ledger", 10, 0, (100, 200))
     assert (cost.reads_us, cost.writes_us, cost.python_us, cost.step_us) == (0, 0, 0, 0)
 
@@ -38,7 +37,7 @@ def test_time_in_leveldb_counts_as_leveldb_and_not_again_as_python(tmp_path, mon
         list(itertools.islice(readings, 700))
         write(batch)
 
-    monkeypatch.setattr(time, "thread_time_ns", readings.__next__)
+    monkeypatch.setattr(storage, "thread_time_ns", readings.__next__)
     monkeypatch.setattr(storage._Batch, "_write", slow_write)
     (cost,) = storage.measure(tmp_path / "ledger", 10, 0, (100,))
     assert cost.writes_us in {7, 14, 21}  # one batch for each of the chain's databases
