@@ -114,6 +114,11 @@ async def _without_heights(items: AsyncIterator[Any]) -> list[Any]:
     return [replace(each, height=0) for each in await listed(items)]
 
 
+async def _together(ledger: Ledger) -> list[Any]:
+    ids = ("pump-7", "tank-1") * 3
+    return await asyncio.gather(*(_without_height(ledger.twins.get(each)) for each in ids))
+
+
 async def _traced(ledger: Ledger) -> list[Any]:
     collected = await ledger.twins.trace("pump-7", Direction.DOWNSTREAM)
     return [*collected.twins, *collected.relationships]
@@ -138,6 +143,7 @@ PROVEN: dict[str, Read] = {
     "LedgerService.ListEvidence": lambda ledger: ledger.evidence(),
     "LedgerService.Prove": proven,
     "TwinService.GetTwin": lambda ledger: _without_height(ledger.twins.get("pump-7")),
+    "LedgerService.ProveTwins": _together,
     "TwinService.ListTwins": lambda ledger: _without_heights(
         ledger.twins.list(prefix="pump", owner="utility")
     ),
@@ -164,6 +170,7 @@ PROVEN: dict[str, Read] = {
 UNPROVEN: dict[str, str] = {
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
+    "TwinService.GetTwins": "only a client that trusts its node asks; others use ProveTwins",
     "ContentService.StageContent": "what the author's own node stored; statements confirm it later",
     "ContentService.ListHeld": "a list for a warning; the SDK says it is unproven",
     "OperatorService.GetStatus": "how the node itself is, which only it knows",

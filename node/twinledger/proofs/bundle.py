@@ -7,8 +7,9 @@ is left out when it is empty: so bundles from before the field existed stay vali
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, fields, is_dataclass
-from functools import cache
+from functools import cache, partial
 from types import UnionType
 from typing import Any, Final, NoReturn, TypeVar, cast, get_args, get_origin, get_type_hints
 
@@ -186,14 +187,16 @@ def _refuse(why: str) -> NoReturn:
 
 def _to_value(record: Any) -> CanonicalValue:
     """Returns the canonical value of a record, a tuple of records, or a plain value."""
-    if is_dataclass(type(record)):
-        kind: Any = type(record)
-        optional = _optional(kind)
-        entries = {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
-        return {name: each for name, each in entries.items() if each or name not in optional}
+    kind: Any = type(record)
     if isinstance(record, tuple):
         return [_to_value(item) for item in record]
-    return cast("CanonicalValue", record)
+    if not _is_record(kind):
+        return cast("CanonicalValue", record)
+    optional = _optional(kind)
+    entries = {name: _to_value(getattr(record, name)) for name in _hints(kind)}
+    if not optional:
+        return entries
+    return {name: each for name, each in entries.items() if each or name not in optional}
 
 
 def _read_record(kind: type[R], value: CanonicalValue) -> R:
@@ -202,28 +205,32 @@ def _read_record(kind: type[R], value: CanonicalValue) -> R:
     Raises:
         LedgerError: PROOF_MALFORMED.
     """
-    return cast("R", _read(kind, value))
+    return cast("R", _reader(cast("Any", kind))(value))
 
 
-def _read(kind: Any, value: Any) -> Any:
-    if is_dataclass(kind):
-        return _read_fields(kind, value)
+@cache
+def _reader(kind: Any) -> Callable[[Any], Any]:
+    """Returns the function that reads a value of a type, which is thus inspected only once."""
+    if _is_record(kind):
+        readers = {name: _reader(hint) for name, hint in _hints(kind).items()}
+        return partial(_read_fields, kind, readers)
     if get_origin(kind) is tuple:
-        (item_kind, _) = get_args(kind)
-        return tuple([_read(item_kind, item) for item in _exactly(list, value)])
+        read_item = _reader(get_args(kind)[0])
+        return lambda value: tuple([read_item(item) for item in _exactly(list, value)])
     if isinstance(kind, UnionType):
-        (wanted, _) = get_args(kind)
-        return None if value is None else _read(wanted, value)
-    return _exactly(kind, value)
+        read_present = _reader(get_args(kind)[0])
+        return lambda value: None if value is None else read_present(value)
+    return partial(_exactly, kind)
 
 
-def _read_fields(kind: Any, value: Any) -> Any:
+def _read_fields(kind: Any, readers: dict[str, Callable[[Any], Any]], value: Any) -> Any:
     entries = _exactly(dict, value)
-    absent = {name for name in _optional(kind) if not entries.get(name)}
-    hints = {name: hint for name, hint in _hints(kind).items() if name not in absent}
-    if entries.keys() != hints.keys():
+    if optional := _optional(kind):
+        absent = {name for name in optional if not entries.get(name)}
+        readers = {name: read for name, read in readers.items() if name not in absent}
+    if entries.keys() != readers.keys():
         raise LedgerError(Code.PROOF_MALFORMED, f"a {kind.__name__} has other fields")
-    return kind(**{name: _read(hint, entries[name]) for name, hint in hints.items()})
+    return kind(**{name: read(entries[name]) for name, read in readers.items()})
 
 
 def _exactly(kind: type[R], value: Any) -> R:
@@ -231,6 +238,11 @@ def _exactly(kind: type[R], value: Any) -> R:
     if type(value) is not kind:
         raise LedgerError(Code.PROOF_MALFORMED, f"a value is not of type {kind.__name__}")
     return value
+
+
+@cache
+def _is_record(kind: Any) -> bool:
+    return is_dataclass(kind)
 
 
 @cache

@@ -11,12 +11,13 @@ from __future__ import annotations
 
 from twinledger.consortium.witnesses import check_certificate
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_claim
 from twinledger.proofs.checking.recovery import truncated
-from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import TrustState, witnesses_of
-from twinledger.proofs.claims import Claim, HeadClaim
+from twinledger.proofs.checking.twins import checked_leaves
+from twinledger.proofs.claims import Claim, HeadClaim, TwinClaim
 from twinledger.proofs.verify import check_claim, verify
 
 
@@ -46,8 +47,10 @@ def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
     return updated
 
 
-def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, CheckedClaim]:
+def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, BlockHeader]:
     """Decodes a claim that was sent without a bundle and checks it under the trusted head.
+
+    Returns the claim, and the header of the block that it is about.
 
     Raises:
         LedgerError: PROOF_MALFORMED, PROOF_SURPLUS, or the errors of `check_claim`.
@@ -55,7 +58,10 @@ def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, CheckedClaim
     if trust.head is None:
         raise LedgerError(Code.PROOF_NOT_ANCHORED, "no head is known")
     claim = decode_claim(raw)
-    return claim, check_claim(claim, trust.head)
+    if isinstance(claim, TwinClaim):
+        # Describing a twin costs as much as checking it, and a read does not use the description.
+        return claim, checked_leaves(claim.id, claim.twin, claim.leaves, trust.head)[0]
+    return claim, check_claim(claim, trust.head).header
 
 
 def truncation(raw: bytes, trust: TrustState) -> LedgerError | None:

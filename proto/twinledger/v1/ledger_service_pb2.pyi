@@ -1090,3 +1090,47 @@ class ProveResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["bundle", b"bundle", "claim", b"claim", "uncertified_height", b"uncertified_height"]) -> None: ...
 
 global___ProveResponse = ProveResponse
+
+@typing.final
+class ProveTwinsRequest(google.protobuf.message.Message):
+    """Asks for the claims of several twins."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWINS_FIELD_NUMBER: builtins.int
+    UNDER_SIZE_FIELD_NUMBER: builtins.int
+    under_size: builtins.int
+    """The size of the head under which they are proven; not 0."""
+    @property
+    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinClaim]:
+        """At most 100."""
+
+    def __init__(
+        self,
+        *,
+        twins: collections.abc.Iterable[global___TwinClaim] | None = ...,
+        under_size: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["twins", b"twins", "under_size", b"under_size"]) -> None: ...
+
+global___ProveTwinsRequest = ProveTwinsRequest
+
+@typing.final
+class ProveTwinsResponse(google.protobuf.message.Message):
+    """The claims of several twins."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    CLAIMS_FIELD_NUMBER: builtins.int
+    @property
+    def claims(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """One for each twin, in order, as `claim` in ProveResponse; empty if it was not answered."""
+
+    def __init__(
+        self,
+        *,
+        claims: collections.abc.Iterable[builtins.bytes] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["claims", b"claims"]) -> None: ...
+
+global___ProveTwinsResponse = ProveTwinsResponse

@@ -85,6 +85,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
                 _registered_method=True)
+        self.ProveTwins = channel.unary_unary(
+                '/twinledger.v1.LedgerService/ProveTwins',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsResponse.FromString,
+                _registered_method=True)
         self.GetReadHeight = channel.unary_unary(
                 '/twinledger.v1.LedgerService/GetReadHeight',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetReadHeightRequest.SerializeToString,
@@ -171,6 +176,14 @@ class LedgerServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ProveTwins(self, request, context):
+        """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
+        limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetReadHeight(self, request, context):
         """The height from which a read sees everything acknowledged before this call began. Pass it as
         min_height to read linearizably, from any node.
@@ -231,6 +244,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     servicer.Prove,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.SerializeToString,
+            ),
+            'ProveTwins': grpc.unary_unary_rpc_method_handler(
+                    servicer.ProveTwins,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsResponse.SerializeToString,
             ),
             'GetReadHeight': grpc.unary_unary_rpc_method_handler(
                     servicer.GetReadHeight,
@@ -509,6 +527,33 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/Prove',
             twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ProveTwins(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.LedgerService/ProveTwins',
+            twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -90,6 +90,14 @@ class LedgerServiceStub:
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
 
+    ProveTwins: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
+        twinledger.v1.ledger_service_pb2.ProveTwinsResponse,
+    ]
+    """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
+    limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
+    """
+
     GetReadHeight: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetReadHeightRequest,
         twinledger.v1.ledger_service_pb2.GetReadHeightResponse,
@@ -168,6 +176,14 @@ class LedgerServiceAsyncStub:
     ]
     """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
+    """
+
+    ProveTwins: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
+        twinledger.v1.ledger_service_pb2.ProveTwinsResponse,
+    ]
+    """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
+    limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
     """
 
     GetReadHeight: grpc.aio.UnaryUnaryMultiCallable[
@@ -268,6 +284,16 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
     ) -> typing.Union[twinledger.v1.ledger_service_pb2.ProveResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ProveResponse]]:
         """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
         client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
+        """
+
+    @abc.abstractmethod
+    def ProveTwins(
+        self,
+        request: twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.ledger_service_pb2.ProveTwinsResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ProveTwinsResponse]]:
+        """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
+        limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
         """
 
     @abc.abstractmethod

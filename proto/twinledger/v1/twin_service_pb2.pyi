@@ -580,6 +580,46 @@ class GetTwinResponse(google.protobuf.message.Message):
 global___GetTwinResponse = GetTwinResponse
 
 @typing.final
+class GetTwinsRequest(google.protobuf.message.Message):
+    """Asks for several twins."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    REQUESTS_FIELD_NUMBER: builtins.int
+    @property
+    def requests(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___GetTwinRequest]:
+        """At most 100."""
+
+    def __init__(
+        self,
+        *,
+        requests: collections.abc.Iterable[global___GetTwinRequest] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["requests", b"requests"]) -> None: ...
+
+global___GetTwinsRequest = GetTwinsRequest
+
+@typing.final
+class GetTwinsResponse(google.protobuf.message.Message):
+    """Several twins."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    RESPONSES_FIELD_NUMBER: builtins.int
+    @property
+    def responses(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___GetTwinResponse]:
+        """One for each request, in order; without a twin if the request was not answered."""
+
+    def __init__(
+        self,
+        *,
+        responses: collections.abc.Iterable[global___GetTwinResponse] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["responses", b"responses"]) -> None: ...
+
+global___GetTwinsResponse = GetTwinsResponse
+
+@typing.final
 class ListTwinsRequest(google.protobuf.message.Message):
     """Asks for a page of twins."""
 

@@ -41,6 +41,11 @@ class TwinServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
                 _registered_method=True)
+        self.GetTwins = channel.unary_unary(
+                '/twinledger.v1.TwinService/GetTwins',
+                request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsResponse.FromString,
+                _registered_method=True)
         self.ListTwins = channel.unary_unary(
                 '/twinledger.v1.TwinService/ListTwins',
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.ListTwinsRequest.SerializeToString,
@@ -85,6 +90,14 @@ class TwinServiceServicer(object):
 
     def GetTwin(self, request, context):
         """One twin with its properties and outgoing relationships.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetTwins(self, request, context):
+        """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
+        that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -147,6 +160,11 @@ def add_TwinServiceServicer_to_server(servicer, server):
                     servicer.GetTwin,
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.SerializeToString,
+            ),
+            'GetTwins': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetTwins,
+                    request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsResponse.SerializeToString,
             ),
             'ListTwins': grpc.unary_unary_rpc_method_handler(
                     servicer.ListTwins,
@@ -213,6 +231,33 @@ class TwinService(object):
             '/twinledger.v1.TwinService/GetTwin',
             twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
             twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetTwins(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.TwinService/GetTwins',
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinsRequest.SerializeToString,
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -29,6 +29,14 @@ class TwinServiceStub:
     ]
     """One twin with its properties and outgoing relationships."""
 
+    GetTwins: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinsRequest,
+        twinledger.v1.twin_service_pb2.GetTwinsResponse,
+    ]
+    """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
+    that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
+    """
+
     ListTwins: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.ListTwinsRequest,
         twinledger.v1.twin_service_pb2.ListTwinsResponse,
@@ -83,6 +91,14 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.GetTwinResponse,
     ]
     """One twin with its properties and outgoing relationships."""
+
+    GetTwins: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinsRequest,
+        twinledger.v1.twin_service_pb2.GetTwinsResponse,
+    ]
+    """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
+    that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
+    """
 
     ListTwins: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.ListTwinsRequest,
@@ -140,6 +156,16 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinResponse]]:
         """One twin with its properties and outgoing relationships."""
+
+    @abc.abstractmethod
+    def GetTwins(
+        self,
+        request: twinledger.v1.twin_service_pb2.GetTwinsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinsResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinsResponse]]:
+        """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
+        that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
+        """
 
     @abc.abstractmethod
     def ListTwins(

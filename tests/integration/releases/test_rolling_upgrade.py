@@ -7,6 +7,7 @@ from pathlib import Path
 from tests.support.cli.user import until
 from tests.support.nodes.accounts import WITHIN_S, same_head
 from tests.support.releases.programs import ROOT, Program, program
+from twinledger.client import connect
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.process import Process
 
@@ -26,6 +27,18 @@ def go_on(client: Program) -> None:
     until(has_gone_on, "more writes and reads")
 
 
+async def read_together(devnet: Devnet, node: str) -> None:
+    """Reads concurrently with this checkout's SDK, with and without proofs."""
+    layout, ids = devnet.layout, [*CALLERS] * 3
+    for verify in (True, False):
+        async with connect(
+            node, profile=layout.profile, identity=layout.identity(), verify=verify
+        ) as ledger:
+            twins = await asyncio.gather(*map(ledger.twins.get, ids))
+            assert [twin.id for twin in twins] == ids
+            assert [twin.id async for twin in ledger.twins.list()] == sorted(CALLERS)
+
+
 def nodes_of(sources: Path, devnet: Devnet) -> int:
     environments = (
         Path(f"/proc/{devnet.process(node).pid}/environ").read_text()
@@ -43,6 +56,9 @@ def test_nodes_are_upgraded_one_by_one_and_no_call_of_a_released_client_fails(re
             go_on(old)
             for upgraded, node in enumerate(devnet.layout.nodes):
                 assert nodes_of(release, devnet) == 4 - upgraded
+                if upgraded == 2:
+                    for each in (node, devnet.layout.nodes[0]):
+                        asyncio.run(read_together(devnet, each.client_address))
                 old.run(f"node drain --node {node.name} --timeout {WITHIN_S}")
                 new.run(f"devnet restart {node.name} --dir D")
                 go_on(old)

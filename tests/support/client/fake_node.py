@@ -340,6 +340,9 @@ class FakeNode(
             abort(context, Refusal("NOT_CERTIFIED"))
         return pb.ProveResponse(bundle=self.ledger.bundles.popleft())
 
+    def ProveTwins(self, request: Any, context: Any) -> Any:
+        context.abort(grpc.StatusCode.UNIMPLEMENTED, "as in release 1.0.0")
+
     def GetHeightAt(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return pb.GetHeightAtResponse(height=self.ledger.height)
@@ -396,6 +399,9 @@ class FakeNode(
         )
         twin.properties.extend(self.properties)
         return twin_service_pb2.GetTwinResponse(twin=twin, height=self.ledger.height)
+
+    def GetTwins(self, request: Any, context: Any) -> Any:
+        context.abort(grpc.StatusCode.UNIMPLEMENTED, "as in release 1.0.0")
 
     def ListTwins(self, request: Any, context: Any) -> Any:
         self.reads.append(request)

@@ -158,14 +158,19 @@ class Ledger(Chain):
         self, who: Signer, message: pb.ProveRequest, certificate: Certificate | None = None
     ) -> pb.ProveResponse:
         """Returns the node's answer, with its newest block certified."""
+        return self.proving(certificate).prove(message, self.caller(who))
+
+    def caller(self, who: Signer) -> Caller:
         store = self.stored.store
         authenticator = Authenticator(
             store, self.genesis.chain_id, "utility-1", "utility", Clock(lambda: START_US)
         )
         record = find_identity(store, who.identity)
         assert record is not None
+        return Caller(authenticator, record, Audience.PER_CALLER)
+
+    def proving(self, certificate: Certificate | None = None) -> Proving:
+        store = self.stored.store
         heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
         paths = ChangePaths(Book([], []), self.genesis.body, partial(find_endorsement, store))
-        return Proving(store, heads, paths).prove(
-            message, Caller(authenticator, record, Audience.PER_CALLER)
-        )
+        return Proving(store, heads, paths)

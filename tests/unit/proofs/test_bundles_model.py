@@ -96,7 +96,7 @@ def proven(world: World, claim: Claim) -> dict[str, Any]:
     builder, chain_id = world.builder(), world.genesis.chain_id
     checked = verify(builder.bundle(claim), chain_id).claim
     known = follow(builder.bundle(builder.head_claim()), chain_id, None)
-    assert check_bare_claim(encode_claim(claim), known) == (claim, checked)
+    assert check_bare_claim(encode_claim(claim), known) == (claim, checked.header)
     return checked.facts
 
 

@@ -113,14 +113,14 @@ def test_a_larger_head_of_another_history_is_a_conflict():
 
 def test_a_claim_proven_under_an_older_head_is_valid_under_no_newer_one():
     claim = encode_claim(grown().builder(8).twin_claim(TANK))
-    assert check_bare_claim(claim, trust_at(grown(), 8))[1].header.height == 7
+    assert check_bare_claim(claim, trust_at(grown(), 8))[1].height == 7
     with refused(Code.PROOF_INCLUSION):
         check_bare_claim(claim, trust_at(grown()))
 
 
 def test_an_old_claim_proven_under_the_newest_head_says_its_height():
     claim = encode_claim(grown().builder().twin_claim(TANK, 7))
-    assert check_bare_claim(claim, trust_at(grown()))[1].header.height == 7
+    assert check_bare_claim(claim, trust_at(grown()))[1].height == 7
 
 
 def test_a_claim_of_another_history_is_refused():

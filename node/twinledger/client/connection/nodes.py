@@ -10,6 +10,7 @@ import grpc.aio
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
+from twinledger.client.connection.shared_reads import SharedReads
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.channels import is_connected, open_channel
 from twinledger.credentials.diagnosis import diagnose
@@ -17,9 +18,11 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
+from twinledger.v1.ledger_service_pb2 import TwinClaim
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
+from twinledger.v1.twin_service_pb2 import GetTwinRequest, GetTwinResponse
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 if TYPE_CHECKING:
@@ -105,6 +108,8 @@ class RemoteNode:
     operator: "OperatorServiceAsyncStub"
     mirror: "MirrorServiceAsyncStub"
     content: "ContentServiceAsyncStub"
+    plain_twins: SharedReads[GetTwinRequest, GetTwinResponse]
+    proven_twins: SharedReads[TwinClaim, bytes]
 
     @property
     def address(self) -> str:
@@ -131,6 +136,8 @@ class RemoteNode:
             cast("OperatorServiceAsyncStub", OperatorServiceStub(stamped)),
             cast("MirrorServiceAsyncStub", MirrorServiceStub(stamped)),
             cast("ContentServiceAsyncStub", ContentServiceStub(stamped)),
+            SharedReads(endpoint.address),
+            SharedReads(endpoint.address),
         )
 
 

@@ -17,6 +17,7 @@ from twinledger.client.proofs import Question, answers
 from twinledger.client.proofs import head as head_question
 from twinledger.client.proofs import state as state_question
 from twinledger.client.reading.head_file import HeadFile
+from twinledger.client.reading.single_node import read_claim
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -44,6 +45,7 @@ KEYS_PER_QUESTION: Final = 500
 _SAVE_SECONDS: Final = 5.0
 """The minimum interval between writes of the head file; it is also written on close."""
 
+_SMALL_CLAIM_BYTES: Final = 8 << 10
 
 Checked = TypeVar("Checked")
 
@@ -110,7 +112,7 @@ class LightClient:
         self._unsaved: bytes = b""
         self._saved_at = -_SAVE_SECONDS
         self._fetched_at = -FRESH_SECONDS
-        self._advancing = asyncio.Lock()
+        self._advancing: asyncio.Event | None = None
         self._has_notified = False
         self.trust: TrustState | None = None
         self._certificate: bytes = b""
@@ -258,10 +260,8 @@ class LightClient:
         message.under_size = trust.size
 
         async def attempt(node: RemoteNode, seconds: float) -> VerifiedClaim:
-            raw = (await node.ledger.Prove(message, timeout=seconds)).claim
-            return await _check_in_thread(
-                node, _verify_claim, raw, question, trust, certificate, at_head
-            )
+            raw = await read_claim(node, seconds, message)
+            return await _verified(node, raw, question, trust, certificate, at_head)
 
         return attempt
 
@@ -295,12 +295,14 @@ class LightClient:
                 separately, because the current head sufficed or the node refused to answer.
         """
         since, required_height = time.monotonic(), self._required_height(min_height, seen)
+        # A call that waited for another uses the head fetched meanwhile, however slowly. A lock
+        # would wake the calls one after the other, too late for them to share their next call.
+        while self._advancing is not None and not self._suffices(required_height, since):
+            await self._advancing.wait()
         if self._suffices(required_height, since):
             return None
-        async with self._advancing:
-            # A call that waited for the lock uses the head fetched meanwhile, however slowly.
-            if self._suffices(required_height, since):
-                return None
+        ended = self._advancing = asyncio.Event()
+        try:
             previous, fetched_at = self.trust, time.monotonic()
             head = await self._fetch_newest(
                 previous, min_height, timeout_seconds, question, at_head, seen
@@ -308,6 +310,9 @@ class LightClient:
             await self._adopt(head, previous)
             self._fetched_at = fetched_at
             return head.verified_claim
+        finally:
+            self._advancing = None
+            ended.set()
 
     async def _fetch_newest(
         self,
@@ -352,10 +357,8 @@ class LightClient:
                 raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
             if question is None or not answer.claim:
                 return proven_head
-            arguments = (answer.claim, question, trust, certificate, at_head)
-            return replace(
-                proven_head, verified_claim=await _check_in_thread(node, _verify_claim, *arguments)
-            )
+            verified = await _verified(node, answer.claim, question, trust, certificate, at_head)
+            return replace(proven_head, verified_claim=verified)
 
         read = self.session.read if seen else self.session.ask
         try:
@@ -401,8 +404,22 @@ async def _check_in_thread(node: RemoteNode, check: Callable[..., Checked], *arg
     try:
         return await asyncio.to_thread(check, *args)
     except LedgerError as error:
-        detail = f"{node.address}: {error.detail}" if error.detail else node.address
-        raise LedgerError(error.code, detail) from error
+        raise _blaming(node, error) from error
+
+
+def _blaming(node: RemoteNode, error: LedgerError) -> LedgerError:
+    detail = f"{node.address}: {error.detail}" if error.detail else node.address
+    return LedgerError(error.code, detail)
+
+
+async def _verified(node: RemoteNode, raw: bytes, question: Question, *under: Any) -> VerifiedClaim:
+    """Verifies a node's claim; that of a small twin costs less than handing it to a thread."""
+    if question.kind != "twin" or len(raw) > _SMALL_CLAIM_BYTES:
+        return await _check_in_thread(node, _verify_claim, raw, question, *under)
+    try:
+        return _verify_claim(raw, question, *under)
+    except LedgerError as error:
+        raise _blaming(node, error) from error
 
 
 def signed_at_s(certificate: bytes) -> int:
@@ -414,11 +431,11 @@ def signed_at_s(certificate: bytes) -> int:
 def _verify_claim(
     raw: bytes, question: Question, trust: TrustState, certificate: bytes, at_head: bool
 ) -> VerifiedClaim:
-    claim, checked = light_client.check_bare_claim(raw, trust)
+    claim, header = light_client.check_bare_claim(raw, trust)
     height = trust.size - 1
     if not answers(claim, question):
         raise LedgerError(Code.PROOF_INVALID, "it proves something else than was asked")
-    if at_head and checked.header.height != height:
-        detail = f"it is of height {checked.header.height}, not of the newest certified {height}"
+    if at_head and header.height != height:
+        detail = f"it is of height {header.height}, not of the newest certified {height}"
         raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
-    return VerifiedClaim(claim, checked.header, height, certificate)
+    return VerifiedClaim(claim, header, height, certificate)

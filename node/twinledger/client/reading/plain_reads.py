@@ -17,6 +17,7 @@ from twinledger.client.reading.single_node import (
     read_consortium,
     read_height_at,
     read_proposals,
+    read_twin,
 )
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
@@ -67,7 +68,7 @@ class PlainReads:
                 min_height=self._session.seen.height,
                 height=height,
             )
-            response = await node.twins.GetTwin(request, timeout=seconds)
+            response = await read_twin(node, seconds, request)
             return Twin.from_message(response.twin, response.height)
 
         return await self._session.read(attempt, timeout_seconds)
@@ -98,9 +99,10 @@ class PlainReads:
         return await self.twin(twin_id, timeout_seconds)
 
     async def summaries(
-        self, request: twin_service_pb2.ListTwinsRequest
+        self, request: twin_service_pb2.ListTwinsRequest, *, as_hints: bool = False
     ) -> AsyncGenerator[TwinSummary, None]:
-        """Yields summaries of twins, page by page."""
+        """Yields summaries of twins, page by page. They are all hints: none is proven."""
+        del as_hints
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinSummary], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)

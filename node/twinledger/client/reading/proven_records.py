@@ -4,9 +4,10 @@ A claim leaves one thing open: a transaction's index in its block. That comes fr
 checked against the proven audit path.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import pairwise
 
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import TransactionReceipt
@@ -193,3 +194,12 @@ def _check_index(outcome_proof: TransactionClaim | OutcomeProof, index: int) -> 
     if not fits_index(index, outcome_proof.sides, len(outcome_proof.receipt_path) // _HASH_BYTES):
         detail = f"its path in the block leads to another position than {index}"
         raise LedgerError(Code.ANSWER_UNPROVEN, detail)
+
+
+def check_ascending(after: str, names: Sequence[str], next_start: str) -> None:
+    """Raises if a page goes backwards, which would repeat items or never end."""
+    order = [text.encode() for text in (after, *names)]
+    if any(one >= other for one, other in pairwise(order)):
+        raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
+    if next_start and (next_start == after or next_start.encode() < order[-1]):
+        raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not start after this one")

@@ -3,6 +3,7 @@
 Each takes the node and a timeout in seconds, so it can be passed to `Session.read` or `ask_all`.
 """
 
+from collections.abc import Awaitable, Sequence
 from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
@@ -13,6 +14,8 @@ from twinledger.client.wire import request
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger import names
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, operator_service_pb2
+from twinledger.v1.ledger_service_pb2 import ProveRequest, ProveTwinsRequest, TwinClaim
+from twinledger.v1.twin_service_pb2 import GetTwinRequest, GetTwinResponse, GetTwinsRequest
 
 PROPOSALS_MAX: Final = 1_000
 
@@ -68,3 +71,37 @@ async def read_status(node: RemoteNode, seconds: float) -> NodeStatus:
     """Returns a node's own status."""
     request = operator_service_pb2.GetStatusRequest()
     return NodeStatus.from_message(await node.operator.GetStatus(request, timeout=seconds))
+
+
+async def read_twin(node: RemoteNode, seconds: float, request: GetTwinRequest) -> GetTwinResponse:
+    """Returns a twin, in one call with the other reads that wait for the node."""
+
+    def alone(seconds: float) -> Awaitable[GetTwinResponse]:
+        return node.twins.GetTwin(request, timeout=seconds)
+
+    async def together(
+        requests: Sequence[GetTwinRequest], seconds: float
+    ) -> list[GetTwinResponse | None]:
+        answer = await node.twins.GetTwins(GetTwinsRequest(requests=requests), timeout=seconds)
+        return [
+            response if response.HasField("twin") and response.twin.twin_id == it.twin_id else None
+            for it, response in zip(requests, answer.responses, strict=False)
+        ]
+
+    return await node.plain_twins.read(request, seconds, alone, together)
+
+
+async def read_claim(node: RemoteNode, seconds: float, request: ProveRequest) -> bytes:
+    """Returns a bare claim, unverified. That of a twin shares a call with others under its head."""
+
+    async def alone(seconds: float) -> bytes:
+        return (await node.ledger.Prove(request, timeout=seconds)).claim
+
+    async def together(twins: Sequence[TwinClaim], seconds: float) -> list[bytes | None]:
+        shared = ProveTwinsRequest(twins=twins, under_size=request.under_size)
+        answer = await node.ledger.ProveTwins(shared, timeout=seconds)
+        return [each or None for each in answer.claims[: len(twins)]]
+
+    if not request.HasField("twin"):
+        return await alone(seconds)
+    return await node.proven_twins.read(request.twin, seconds, alone, together, request.under_size)

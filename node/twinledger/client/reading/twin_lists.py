@@ -1,8 +1,8 @@
 """Lists twins: by their model's family, and whole.
 
 A node compares whole model ids, so subtypes and short names are found here. A whole twin is read as
-`twins.get` reads it: it has the same proof and hides the same parts, and no answer is larger than
-one twin.
+`twins.get` reads it: it has the same proof and hides the same parts. The reads ahead share calls,
+so small twins arrive in pages, and a large one by itself.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
 READ_AHEAD: Final = 32
-"""The most twins that are being read, or wait for the caller. They share their round trips."""
+"""The most twins that are being read, or wait for the caller. They share calls."""
 
 
 async def model_parents(reads: Reads) -> dict[str, list[str]]:
@@ -52,15 +52,15 @@ class Listing:
         """Returns whether a twin passes the filters, once `summaries` has begun."""
         return matches(twin, self._request) and (not self._family or twin.model in self._family)
 
-    async def summaries(self) -> AsyncGenerator[TwinSummary, None]:
-        """Yields the twins in the order of their ids."""
+    async def summaries(self, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary, None]:
+        """Yields the twins in the order of their ids; with `as_hints` they are not proven."""
         name = self._request.model
         if name and not self._subtypes:
             async with best_effort(self._session, None):
                 warn(_left_out(name, await model_parents(PlainReads(self._session))))
         elif name and len(members := family(name, await model_parents(self._reads))) > 1:
             self._family, self._request.model = members, ""
-        async with aclosing(self._reads.summaries(self._request)) as twins:
+        async with aclosing(self._reads.summaries(self._request, as_hints=as_hints)) as twins:
             async for twin in twins:
                 if not self._family or twin.model in self._family:
                     yield twin
@@ -70,7 +70,7 @@ async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin, No
     """Yields the twins of a list in its order, with their properties and relationships."""
     reading = deque[asyncio.Task[Twin | None]]()
     try:
-        async with aclosing(listing.summaries()) as summaries:
+        async with aclosing(listing.summaries(as_hints=True)) as summaries:
             async for summary in summaries:
                 reading.append(asyncio.create_task(_if_listed(reads, summary.id, listing)))
                 if len(reading) == READ_AHEAD and (twin := await reading.popleft()):

@@ -11,7 +11,7 @@ returned.
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from functools import partial
 from typing import TypeAlias, TypeVar
 
 from twinledger.client import proofs
@@ -28,7 +28,13 @@ from twinledger.client.reading import (
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.proven_records import block_of, check_receipt, summaries_of, twin_of
+from twinledger.client.reading.proven_records import (
+    block_of,
+    check_ascending,
+    check_receipt,
+    summaries_of,
+    twin_of,
+)
 from twinledger.client.reading.rule_pages import RulePage, rule_page
 from twinledger.client.reading.single_node import (
     PROPOSALS_MAX,
@@ -55,6 +61,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.names import twin_id as check_twin_id
 from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.models import ModelRecord
@@ -159,27 +166,10 @@ class VerifiedReads:
         return twin_of(claim, last.height if at is None else at)
 
     async def summaries(
-        self, request: twin_service_pb2.ListTwinsRequest
+        self, request: twin_service_pb2.ListTwinsRequest, *, as_hints: bool = False
     ) -> AsyncGenerator[TwinSummary, None]:
-        """Yields proven summaries of twins; completeness is not proven."""
-
-        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[TwinSummary], str]:
-            page = await node.twins.ListTwins(request, timeout=seconds)
-            ids, next_id = [each.twin_id for each in page.twins], page.next_after_id
-            _check_ascending(request.after_id, ids, next_id)
-            # The next page's start must be an existing twin too, or pages could go on forever.
-            wanted = dict.fromkeys([*ids, next_id] if next_id else ids, ())
-            if not wanted:
-                return (), ""
-            answer = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
-            twins = summaries_of(answer.claim, answer.height)
-            if next_id and next_id not in twins:
-                if answer.height >= page.height:
-                    detail = f"the page ends at {next_id}, which is not a twin"
-                    raise LedgerError(Code.ANSWER_UNPROVEN, detail)
-                next_id = _last_certified([each for each in ids if each in twins])
-            return [twins[each] for each in ids if each in twins], next_id
-
+        """Yields proven summaries, perhaps not all; `as_hints` proves only each page's end."""
+        attempt = partial(self._summary_page, request, as_hints)
         while True:
             twins, request.after_id = await self._session.read(attempt)
             for twin in twins:
@@ -187,6 +177,34 @@ class VerifiedReads:
                     yield twin
             if not request.after_id:
                 return
+
+    async def _summary_page(
+        self,
+        request: twin_service_pb2.ListTwinsRequest,
+        as_hints: bool,
+        node: RemoteNode,
+        seconds: float,
+    ) -> tuple[Iterable[TwinSummary], str]:
+        page = await node.twins.ListTwins(request, timeout=seconds)
+        ids, next_id = [each.twin_id for each in page.twins], page.next_after_id
+        check_ascending(request.after_id, ids, next_id)
+        # The next page's start must be an existing twin too, or pages could go on forever.
+        wanted = dict.fromkeys([*ids, next_id] if next_id else ids, ())
+        if not wanted:
+            return (), ""
+        if as_hints:
+            *_, last_id = map(check_twin_id, wanted)
+            last = proofs.parts({last_id: ()})
+            if (await self._light.ask(last, seconds, hint_height=page.height)).claim.twins:
+                return [TwinSummary.from_message(it, page.height) for it in page.twins], next_id
+        answer = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
+        twins = summaries_of(answer.claim, answer.height)
+        if next_id and next_id not in twins:
+            if answer.height >= page.height:
+                detail = f"the page ends at {next_id}, which is not a twin"
+                raise LedgerError(Code.ANSWER_UNPROVEN, detail)
+            next_id = _last_certified([each for each in ids if each in twins])
+        return [twins[each] for each in ids if each in twins], next_id
 
     def history(
         self, request: twin_service_pb2.GetHistoryRequest
@@ -392,7 +410,7 @@ class VerifiedReads:
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
             names, next_name = [each.identity for each in page.identities], page.next_after_identity
-            _check_ascending(request.after_identity, names, next_name)
+            check_ascending(request.after_identity, names, next_name)
             if next_name and next_name not in names:
                 # With invented names, pages could go on forever.
                 raise LedgerError(
@@ -455,7 +473,7 @@ class VerifiedReads:
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[ModelRecord], str]:
             page = await node.consortium.ListModels(request, timeout=seconds)
             ids = [each.model.id for each in page.records]
-            _check_ascending(request.after_id, ids, page.next_after_id)
+            check_ascending(request.after_id, ids, page.next_after_id)
             proven, height = await verified_models.proven(self._light, ids, seconds, page.height)
             if len(proven) < len(ids) and height >= page.height:
                 raise LedgerError(Code.ANSWER_UNPROVEN, "it lists a model that is not there")
@@ -479,12 +497,3 @@ def _last_certified(names: Sequence[str]) -> str:
     if not names:
         raise LedgerError(Code.ANSWER_UNPROVEN, f"a whole page of the list {_UNPROVABLE}")
     return names[-1]
-
-
-def _check_ascending(after: str, names: Sequence[str], next_start: str) -> None:
-    """Raises if a page goes backwards, which would repeat items or never end."""
-    order = [text.encode() for text in (after, *names)]
-    if any(one >= other for one, other in pairwise(order)):
-        raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
-    if next_start and (next_start == after or next_start.encode() < order[-1]):
-        raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not start after this one")

@@ -185,9 +185,8 @@ class TwinSummary:
         partial: bool,
     ) -> "Twin":
         """Returns the whole twin."""
-        own = {each.name: getattr(self, each.name) for each in fields(TwinSummary)}
         return Twin(
-            **own,
+            **{name: getattr(self, name) for name in TwinSummary.__match_args__},
             properties=tuple(properties),
             relationships=tuple(relationships),
             series=tuple(series),

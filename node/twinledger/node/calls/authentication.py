@@ -18,6 +18,7 @@ from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
 from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
+from twinledger.node.calls.readers import SHARED_MAX
 from twinledger.node.clock import Clock
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -215,6 +216,18 @@ class Caller:
         """Counts one request against the rate limit, or raises RATE_LIMITED."""
         if not self.take(1):
             raise self.refusal()
+
+    def take_shared(self, count: int) -> int:
+        """Counts the reads that share a call against the rate limit; returns how many are allowed.
+
+        The call itself has been counted, and pays for the first.
+
+        Raises:
+            LedgerError: BAD_REQUEST for more than SHARED_MAX.
+        """
+        if count > SHARED_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {SHARED_MAX} twins at once")
+        return 1 + self.take(count - 1) if count else 0
 
     @property
     def _per_second(self) -> int:

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import ClassVar, Final
 
 from twinledger.consortium.convictions import convictions
@@ -186,13 +187,26 @@ class LedgerService:
                 await self._certified(self.notifier.height)
             except LedgerError:
                 is_old = True
-        return await self.readers.run(caller.sender, self._proven, request, caller, is_old)
+        read = partial(self._proven, request, caller, is_old)
+        if request.HasField("twin") and request.under_size and not request.with_head:
+            height = self.chain.applied_height
+            return await self.readers.run_small(caller.sender, request, height, read)
+        return await self.readers.run(caller.sender, read)
 
     def _proven(self, request: pb.ProveRequest, caller: Caller, is_old: bool) -> bytes:
         response = self.proving.prove(request, caller)
         if is_old:
             response.uncertified_height = self.notifier.height
         return serialized(response)
+
+    @rpc(Audience.PER_CALLER, LISTS)
+    async def prove_twins(self, request: pb.ProveTwinsRequest, caller: Caller) -> bytes:
+        """Returns the claims of several twins under one head."""
+        allowed = caller.take_shared(len(request.twins))
+        prove = self.proving.prove_twins
+        return await self.readers.run(
+            caller.sender, lambda: serialized(prove(request, allowed, caller))
+        )
 
     async def _certified(self, height: int) -> None:
         try:

@@ -1,4 +1,4 @@
-"""Proves claims from this node's stores, for `LedgerService.Prove`."""
+"""Proves claims from this node's stores, for `LedgerService.Prove` and `ProveTwins`."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -8,6 +8,7 @@ from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
+from twinledger.node.calls.readers import read_each
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.services.permitted_claims import PermittedClaims
 from twinledger.node.services.updates import stored_updates
@@ -64,10 +65,7 @@ class Proving:
         """
         if request.WhichOneof("claim") is None:
             raise LedgerError(Code.BAD_REQUEST, "it names no claim")
-        # Read the certificate first, so that the snapshot holds every block that it certifies.
-        certificate = self.heads.certificate
-        if certificate is None:
-            raise LedgerError(Code.NOT_CERTIFIED)
+        certificate = self._certificate()
         with self.chain.snapshot() as reader, _certified_yet(certificate, reader):
             if not request.with_head:
                 return self._prove(request, request.under_size, certificate, reader, caller)
@@ -78,6 +76,40 @@ class Proving:
                 response.claim = self._prove(request, size, certificate, reader, caller).claim
             return response
 
+    def prove_twins(
+        self, request: pb.ProveTwinsRequest, allowed: int, caller: Caller
+    ) -> pb.ProveTwinsResponse:
+        """Returns the claims of the first `allowed` twins, as far as they fit into one call.
+
+        Raises:
+            LedgerError: BAD_REQUEST, NOT_CERTIFIED.
+        """
+        if not request.under_size:
+            raise LedgerError(Code.BAD_REQUEST, "it names no head")
+        certificate = self._certificate()
+        with self.chain.snapshot() as reader:
+            permitted = self._permitted(request.under_size, certificate, reader, caller)
+            claims = read_each(
+                request.twins[:allowed], lambda each: encode_claim(permitted.twin(each))
+            )
+        return pb.ProveTwinsResponse(claims=claims + [b""] * (len(request.twins) - allowed))
+
+    def _certificate(self) -> Certificate:
+        """Returns the newest certificate. A snapshot taken later has every block that it covers."""
+        certificate = self.heads.certificate
+        if certificate is None:
+            raise LedgerError(Code.NOT_CERTIFIED)
+        return certificate
+
+    def _permitted(
+        self, under_size: int, certificate: Certificate, reader: ChainReader, caller: Caller
+    ) -> PermittedClaims:
+        builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
+        visibility = ProofVisibility(
+            visibility_of(caller, reader), lambda height: stored_updates(reader.block(height))
+        )
+        return PermittedClaims(builder, visibility)
+
     def _prove(
         self,
         request: pb.ProveRequest,
@@ -86,15 +118,11 @@ class Proving:
         reader: ChainReader,
         caller: Caller,
     ) -> pb.ProveResponse:
-        builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
-        visibility = ProofVisibility(
-            visibility_of(caller, reader), lambda height: stored_updates(reader.block(height))
-        )
-        permitted = PermittedClaims(builder, visibility)
+        permitted = self._permitted(under_size, certificate, reader, caller)
         kind = request.WhichOneof("claim") or ""
         claim = permitted.claim(kind, getattr(request, kind))
         if not under_size:
-            return pb.ProveResponse(bundle=builder.bundle(claim, request.trusted_size))
+            return pb.ProveResponse(bundle=permitted.builder.bundle(claim, request.trusted_size))
         raw = encode_claim(claim)
         if len(raw) > MAX_BYTES:
             raise too_large()

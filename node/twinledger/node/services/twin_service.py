@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import Any, ClassVar, Final, NamedTuple, cast
 
@@ -20,7 +21,7 @@ from twinledger.node.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.node.calls.readers import ReaderThreads, serialized
+from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import Sendable, Updates
@@ -88,16 +89,29 @@ class TwinService:
     async def get_twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         """Returns one twin with its properties and relationships."""
         await self.notifier.reached(request.min_height)
-        return await self.readers.run(caller.sender, self._twin, request, caller)
+        height, read = self.chain.applied_height, partial(self._twin, request, caller)
+        return await self.readers.run_small(caller.sender, request, height, read)
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            visibility = visibility_of(caller, state)
-            twin = visibility.load(names.twin_id(request.twin_id))
-            if request.HasField("height"):
-                return serialized(_past_twin(visibility, twin.twin_id, request.height))
-            message = _visible_twin(visibility, state, twin)
-            return serialized(pb.GetTwinResponse(twin=message, height=state.applied_height or 0))
+            return _read_twin(visibility_of(caller, state), request)
+
+    @rpc(Audience.PER_CALLER, LISTS)
+    async def get_twins(self, request: pb.GetTwinsRequest, caller: Caller) -> bytes:
+        """Returns several twins from one snapshot, without waiting for any height."""
+        allowed = caller.take_shared(len(request.requests))
+        return await self.readers.run(caller.sender, self._twins, request, allowed, caller)
+
+    def _twins(self, request: pb.GetTwinsRequest, allowed: int, caller: Caller) -> bytes:
+        with self.chain.snapshot() as state:
+            visibility, height = visibility_of(caller, state), state.applied_height or 0
+            answers = read_each(
+                request.requests[:allowed],
+                lambda each: _read_twin(visibility, each) if each.min_height <= height else b"",
+            )
+        answers += [b""] * (len(request.requests) - allowed)
+        responses = map(pb.GetTwinResponse.FromString, answers)
+        return serialized(pb.GetTwinsResponse(responses=responses))
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def list_twins(self, request: pb.ListTwinsRequest, caller: Caller) -> pb.ListTwinsResponse:
@@ -242,6 +256,15 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
+def _read_twin(visibility: Visibility[ChainReader], request: pb.GetTwinRequest) -> bytes:
+    """Returns the serialized GetTwinResponse to a request."""
+    twin, state = visibility.load(names.twin_id(request.twin_id)), visibility.state
+    if request.HasField("height"):
+        return serialized(_past_twin(visibility, twin.twin_id, request.height))
+    message = _visible_twin(visibility, state, twin)
+    return serialized(pb.GetTwinResponse(twin=message, height=state.applied_height or 0))
+
+
 def _past_twin(
     visibility: Visibility[ChainReader], twin_id: TwinId, height: int
 ) -> pb.GetTwinResponse:
@@ -303,12 +326,12 @@ def _policy(
 ) -> pb.GetAccessResponse:
     """Returns as much of a twin's policy as the caller may see."""
     twin = visibility.load(names.twin_id(request.twin_id))
-    rules, sign_offs, partial = visibility.policy(twin)
+    rules, sign_offs, is_partial = visibility.policy(twin)
     return pb.GetAccessResponse(
         owner=twin.owner,
         rules=[_rule_message(rule) for rule in rules],
         sign_offs=[_sign_off_message(each) for each in sign_offs],
-        partial=partial,
+        partial=is_partial,
         height=visibility.state.applied_height or 0,
     )
 

@@ -7,7 +7,7 @@ chain, taken after the certificate was read, so that the snapshot contains the c
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from twinledger.consortium.members import CONSORTIUM_KEY
@@ -66,6 +66,7 @@ class Builder:
     paths: ChangePaths
     certificate: bytes
     under_size: int = 0
+    _blocks: dict[int, BlockProof] = field(default_factory=dict, init=False, compare=False)
 
     @property
     def head(self) -> Checkpoint:
@@ -176,8 +177,10 @@ class Builder:
 
     def block(self, height: int) -> BlockProof:
         """Returns a block's header with its inclusion path in the certified head."""
-        path = self.chain.inclusion(height, self.size)
-        return BlockProof(self.chain.header_bytes(height), encode_path(path))
+        if height not in self._blocks:
+            path = self.chain.inclusion(height, self.size)
+            self._blocks[height] = BlockProof(self.chain.header_bytes(height), encode_path(path))
+        return self._blocks[height]
 
     def certified(self, height: int | None) -> int:
         """Returns a height if it is certified, or the newest certified height for None.

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import lru_cache
 
 from twinledger.consortium.files.genesis import chain_id_of_body, read_genesis
 from twinledger.consortium.members import Consortium, consortium_hash
@@ -141,6 +142,7 @@ def _is_trusted_head(trust: TrustState, proof: HeadProof) -> bool:
         return False
 
 
+@lru_cache(maxsize=16)  # the claims of many reads are about one block
 def check_included(head: Checkpoint, proof: BlockProof) -> BlockHeader:
     """Checks that a head's tree includes a header at its height, and returns the header.
 

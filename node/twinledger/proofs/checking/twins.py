@@ -149,12 +149,10 @@ def checked_twin(
         return header, TwinRecord.decode(checked, twin_proof.record)
 
 
-def whole_twin(
+def checked_leaves(
     twin_id: str, twin_proof: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
-) -> tuple[BlockHeader, TwinRecord, dict[str, Any]]:
-    """Checks a twin with all its leaves; returns the header, the twin and its content.
-
-    The content, with `twin_facts`, is the JSON form that a twin has in the SDK.
+) -> tuple[BlockHeader, TwinRecord]:
+    """Checks a twin's record as `checked_twin` does, and that it has exactly these leaves.
 
     Raises:
         LedgerError: PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY.
@@ -165,6 +163,20 @@ def whole_twin(
         raise LedgerError(Code.PROOF_PROPERTY, "its entries are not in the order of keys")
     with errors_as(Code.PROOF_PROPERTY):
         verify_leaves(twin.property_root, tree_leaves)
+    return header, twin
+
+
+def whole_twin(
+    twin_id: str, twin_proof: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
+) -> tuple[BlockHeader, TwinRecord, dict[str, Any]]:
+    """Checks a twin with all its leaves; returns the header, the twin and its content.
+
+    The content, with `twin_facts`, is the JSON form that a twin has in the SDK.
+
+    Raises:
+        LedgerError: PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY.
+    """
+    header, twin = checked_leaves(twin_id, twin_proof, disclosed, head)
     content = leaves.leaves_json(disclosed)
     by_path = {
         section.value: {

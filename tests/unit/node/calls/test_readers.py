@@ -5,6 +5,7 @@ import gc
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,15 +14,16 @@ from tests.support.client.looped import looped, until
 from tests.support.ledger.refusals import refused
 from tests.support.node_parts.reading import new_readers, sender
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls import readers
-from twinledger.node.calls.readers import THREADS, ReadEnded, check_read
+from twinledger.node.calls.readers import THREADS, ReadEnded, check_read, read_each
 from twinledger.node.services.rendering import twin_message
 from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import leaf_records
+from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
 
 class Gate:
@@ -197,3 +199,108 @@ def test_every_read_of_a_snapshot_is_checked(tmp_path: Path) -> None:
         assert len(checked) == 2
         assert checked[1] > len(key) + len(value)
     chain.close()
+
+
+@pytest.fixture
+def now(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """Both clocks of the readers. They advance only when a test sets `seconds`."""
+    now = SimpleNamespace(seconds=0.0)
+    clocks = SimpleNamespace(monotonic=lambda: now.seconds, thread_time=lambda: now.seconds)
+    monkeypatch.setattr(readers, "time", clocks)
+    return now
+
+
+@looped
+async def test_a_refused_large_or_slow_read_leaves_the_others_of_its_call_answered(
+    now: SimpleNamespace,
+) -> None:
+    def read(kind: str) -> bytes:
+        if kind == "refused":
+            raise LedgerError(Code.TWIN_NOT_FOUND)
+        now.seconds += readers.SHARED_SECONDS / 2 * (kind == "slow")
+        check_read(readers.SHARED_BYTES // 2 * (kind == "scans"))
+        return bytes(readers.SHARED_BYTES // 2) if kind == "large" else kind.encode()
+
+    kinds = ["a", "refused", "b", "scans", "c", "slow", "d", "large", "e"]
+    answers = await new_readers().run(sender(), read_each, kinds, read)
+    assert answers == [b"a", b"", b"b", b"", b"c", b"", b"d", b"", b"e"]
+
+
+@pytest.mark.parametrize(("size", "seconds"), [(readers.SHARED_BYTES // 8, 0), (1, 0.013)])
+@looped
+async def test_a_shared_call_is_bounded_in_bytes_and_time(
+    now: SimpleNamespace, size: int, seconds: float
+) -> None:
+    def read(_: int) -> bytes:
+        now.seconds += seconds
+        return bytes(size)
+
+    answers = await new_readers().run(sender(), read_each, range(10), read)
+    assert [*map(len, answers)] == [size] * 8 + [0] * 2
+
+
+class Repeated:
+    """A read whose cost a test sets."""
+
+    def __init__(self, now: SimpleNamespace) -> None:
+        self.threads, self._now = new_readers(), now
+
+    async def runs(
+        self, twin: str = "a", *, caller: str = "x", height: int = 1, size: int = 1, took: float = 0
+    ) -> list[str]:
+        """Makes the read, and returns where it was started."""
+        started = list[str]()
+
+        def read() -> bytes:
+            is_loop = threading.current_thread() is threading.main_thread()
+            started.append("loop" if is_loop else "thread")
+            self._now.seconds += took
+            check_read(size)
+            return b"answer"
+
+        request = GetTwinRequest(twin_id=twin)
+        assert await self.threads.run_small(sender(caller), request, height, read) == b"answer"
+        return started
+
+
+@looped
+async def test_only_a_read_that_was_just_small_at_this_height_runs_on_the_loop(
+    now: SimpleNamespace,
+) -> None:
+    read = Repeated(now)
+    assert [await read.runs(), await read.runs()] == [["thread"], ["loop"]]
+    assert await read.runs("b") == await read.runs(caller="y") == ["thread"]
+    assert [await read.runs(height=2), await read.runs(height=2)] == [["thread"], ["loop"]]
+    now.seconds += 60
+    assert await read.runs(height=2) == ["thread"]
+    for _ in range(2):
+        assert await read.runs("large", size=readers.SMALL_BYTES + 1) == ["thread"]
+        assert await read.runs("slow", took=2 * readers.SMALL_SECONDS) == ["thread"]
+
+
+@looped
+async def test_a_read_that_outgrows_the_loop_moves_to_a_thread(now: SimpleNamespace) -> None:
+    read = Repeated(now)
+    for twin in "abc":
+        await read.runs(twin)
+    assert await read.runs("a", size=readers.SMALL_BYTES + 1) == ["loop", "thread"]
+    assert await read.runs("a") == ["thread"]
+    assert await read.runs("b", took=0.01) == ["loop", "thread"]
+    assert await read.runs("c") == ["thread"], "a slow one keeps the others away too"
+    now.seconds += 2
+    assert await read.runs("c", took=0.001) == ["loop"]
+    assert await read.runs("c") == ["thread"], "the loop gets as much time for other work"
+
+
+@looped
+async def test_no_read_runs_on_the_loop_while_another_has_or_awaits_a_turn(
+    now: SimpleNamespace,
+) -> None:
+    read, release = Repeated(now), threading.Event()
+    await read.runs()
+    other = asyncio.create_task(read.threads.run(sender("z", "other"), release.wait))
+    await asyncio.sleep(0)
+    started = await read.runs()
+    release.set()
+    await other
+    assert (started, await read.runs()) == (["thread"], ["loop"])

@@ -23,8 +23,10 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.trees.state_proof import End, StateProof
+from twinledger.node.calls.authentication import Rates
 from twinledger.proofs import light_client
 from twinledger.twins.access_rules import Permission
+from twinledger.v1.ledger_service_pb2 import ProveTwinsRequest
 
 AUDITOR = signer("maker/auditor")
 RULE = (Permission.READ, Permission.WRITE)
@@ -241,8 +243,8 @@ def test_a_claim_comes_with_the_newest_head_that_it_is_made_under(ledger: Ledger
     message.with_head = True
     answer = ledger.answer(AUDITOR, message)
     head = light_client.follow(answer.bundle, ledger.genesis.chain_id, None)
-    claim, proven = light_client.check_bare_claim(answer.claim, head)
-    assert (claim.kind, proven.header.height) == ("twin", head.size - 1)
+    claim, header = light_client.check_bare_claim(answer.claim, head)
+    assert (claim.kind, header.height) == ("twin", head.size - 1)
     # From there on, too.
     message.trusted_size = head.size
     answer = ledger.answer(AUDITOR, message)
@@ -341,3 +343,16 @@ def test_a_neighbours_hash_confirms_no_guess_even_to_one_who_knows_the_last_tran
         assert each.append(chain.sign(create("pump"), operation))[0].committed
         assert each.append(last)[0].committed
     assert real.state.get(key.encode()) != guessed.state.get(key.encode())
+
+
+def test_each_twin_of_a_shared_call_counts_against_the_rate_limit(
+    ledger: Ledger, monkeypatch: pytest.MonkeyPatch
+):
+    caller, taken = ledger.caller(AUDITOR), list[int]()
+    monkeypatch.setattr(Rates, "take", lambda _, __, count, ___: taken.append(count) or 1)
+    alone = ask.twin("open-1").to_message(0)
+    alone.under_size = ledger.certificate.checkpoint.size
+    request = ProveTwinsRequest(twins=[alone.twin] * 4, under_size=alone.under_size)
+    answer = ledger.proving().prove_twins(request, caller.take_shared(4), caller)
+    assert taken == [3], "the call itself has paid for one"
+    assert answer.claims == [ledger.answer(AUDITOR, alone).claim] * 2 + [b""] * 2
