@@ -47,7 +47,10 @@ _LOG_RECORDS: Final = {
 _NO_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old"})
 """LevelDB's own diagnostic log and lock."""
 _STORE_FILES: Final = {
-    **{"*.ldb": 8, "*.log": 2, "MANIFEST-*": 2, "CURRENT": 2},
+    "*.ldb": 8,
+    "*.log": 2,
+    "MANIFEST-*": 2,
+    "CURRENT": 2,
     **{f"{each}/*.{kind}": 2 for each in (REPLACED, CHANGED) for kind in ("data", "index")},
 }
 """A store's other files, each with a divisor: the byte at size // divisor is flipped.
