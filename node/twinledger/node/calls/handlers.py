@@ -63,6 +63,8 @@ _HEADERS_BYTES: Final = 2 << 10
 """The allowance for the headers of one call."""
 UNREAD_BYTES: Final = 64 << 10
 """How much of a call a client may send before the node reads it."""
+_REPEATABLE_BYTES: Final = 256
+"""More than a heartbeat or its answer, which idle nodes repeat byte for byte."""
 _LINE_BYTES_PER_S: Final = 1 << 20
 """The assumed speed of a slow connection, over which large messages time out."""
 
@@ -301,8 +303,15 @@ class RequestType:
         return self._parsed(requests)
 
     async def _parsed(self, requests: Requests) -> AsyncIterator[Message]:
+        """Yields the requests. A peer's small one that repeats the last is the same object."""
+        repeatable: tuple[bytes, Message] | None = None
         async for raw in requests:
-            yield self.parse(raw)
+            if not self.of_nodes or len(raw) > _REPEATABLE_BYTES:
+                yield self.parse(raw)
+                continue
+            if repeatable is None or raw != repeatable[0]:
+                repeatable = raw, self.parse(raw)
+            yield repeatable[1]
 
 
 def _answer_one(

@@ -7,9 +7,9 @@ bounded, and adding never waits.
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-from twinledger.consensus import Message
+from twinledger.consensus import Heartbeat, HeartbeatResponse, Message
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX
 from twinledger.node.peers.coalescing import Coalescer
@@ -24,6 +24,16 @@ from twinledger.v1.peer_service_pb2 import (
 MAX_QUEUED_MESSAGES: Final = 4096
 MAX_QUEUED_BYTES: Final = 32 << 20
 MAX_BATCH_BYTES: Final = 4 << 20
+_BEATS: Final = (Heartbeat, HeartbeatResponse)
+
+
+class _Beat(NamedTuple):
+    """The last heartbeat or answer to one, and its encodings. An idle node keeps repeating it."""
+
+    message: Message
+    wire: ConsensusMessage
+    request: ExchangeRequest
+    """The request that carries nothing else."""
 
 
 class Outbox:
@@ -42,12 +52,13 @@ class Outbox:
         self._messages = deque[tuple[ConsensusMessage, int]]()
         """Encoded, each with its size: protobuf serializes a whole message to measure it."""
         self._message_bytes = 0
+        self._beat: _Beat | None = None
         self._cosignatures = deque[HeadCosignature](maxlen=COSIGNATURES_MAX)
         self._asks = self._hurries = False
         self._leadership_call: LeadershipCall | None = None
 
     def _add_message(self, message: Message) -> None:
-        wire = consensus_wire.encode(message)
+        wire = self._encode(message)
         size = wire.ByteSize()
         if len(self._messages) >= MAX_QUEUED_MESSAGES or (
             self._messages and self._message_bytes + size > MAX_QUEUED_BYTES
@@ -57,6 +68,14 @@ class Outbox:
         self._messages.append((wire, size))
         self._message_bytes += size
         self.filled.set()
+
+    def _encode(self, message: Message) -> ConsensusMessage:
+        if not isinstance(message, _BEATS):
+            return consensus_wire.encode(message)
+        if self._beat is None or message != self._beat.message:
+            self._beat = _Beat(message, consensus_wire.encode(message), ExchangeRequest())
+            self._beat.request.consensus.messages.append(self._beat.wire)
+        return self._beat.wire
 
     def add_cosignatures(
         self, cosignatures: Sequence[HeadCosignature], *, asks: bool = False, hurries: bool = False
@@ -74,6 +93,10 @@ class Outbox:
 
     def take(self) -> ExchangeRequest | None:
         """Removes and returns the next message of the stream; None if nothing is queued."""
+        if len(self._messages) == 1 and self._beat and self._messages[0][0] is self._beat.wire:
+            self._messages.clear()
+            self._message_bytes = 0
+            return self._beat.request
         if self._messages:
             return self._take_messages()
         if self._cosignatures or self._asks or self._hurries:

@@ -181,10 +181,16 @@ class PeerService:
         requests: AsyncIterator[pb.ExchangeRequest],
         certificate: bytes | None,
     ) -> None:
+        previous, cost_s, beat = None, 0.0, None
         async for request in requests:
-            await self._turn(self.stream_quota, sender, _cost_s(request))
+            if request is not previous:
+                previous, cost_s, beat = request, _cost_s(request), None
+            await self._turn(self.stream_quota, sender, cost_s)
             self.resources.records.check(sender, certificate)
-            await self._take_request(sender, request)
+            if beat is None:
+                beat = await self._take_request(sender, request)
+            else:
+                self.replica.step(beat)
 
     async def _first(
         self, requests: AsyncIterator[pb.ExchangeRequest]
@@ -364,7 +370,8 @@ class PeerService:
         if sender is not None and all(stream.sender != sender for stream in self._streams):
             self.replica.disconnected(sender)
 
-    async def _take_request(self, sender: NodeId, request: pb.ExchangeRequest) -> None:
+    async def _take_request(self, sender: NodeId, request: pb.ExchangeRequest) -> Message | None:
+        """Handles a request. If it is only a heartbeat or the answer to one, returns that."""
         match request.WhichOneof("content"):
             case "cosignatures":
                 self.heads.received(sender, request.cosignatures)
@@ -374,8 +381,12 @@ class PeerService:
                 self.replica.transport.peers[sender].receive_clock_signal(request.clock_signal)
             case _:
                 batch = request.consensus.messages
-                for message in await self._read(batch, request.ByteSize()):
+                messages = await self._read(batch, request.ByteSize())
+                for message in messages:
                     await self._take(sender, message)
+                if len(messages) == 1 and isinstance(messages[0], Heartbeat | HeartbeatResponse):
+                    return messages[0]
+        return None
 
     async def _read(self, batch: Sequence[pb.ConsensusMessage], size: int) -> list[Message]:
         if not batch:

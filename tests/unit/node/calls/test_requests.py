@@ -1,6 +1,7 @@
 """No request makes a node parse more than a bounded number of parts."""
 
-from collections.abc import Iterator
+import asyncio
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
@@ -12,13 +13,14 @@ from grpc_reflection.v1alpha import reflection_pb2
 from tests.support.ledger.refusals import only_refused, refused
 from tests.support.node_parts.declared import DECLARED
 from tests.support.node_parts.peer_messages import ENDS, GENESIS, MESSAGES, c
-from twinledger.consensus import NodeId
+from twinledger.consensus import Heartbeat, Index, NodeId
 from twinledger.consensus.settings import Settings
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES
 from twinledger.node.calls.handlers import RequestType
 from twinledger.node.message_parts import PARTS_MAX, UNCOUNTED_BYTES
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
+from twinledger.node.peers.consensus_wire import decode
 from twinledger.node.peers.outbox import MAX_QUEUED_MESSAGES, Outbox
 from twinledger.node.services.ledger_service import MAX_BATCH
 from twinledger.v1 import (
@@ -167,3 +169,24 @@ def test_as_many_cosignatures_as_may_wait_are_taken_at_once() -> None:
     many = peer_service_pb2.CosignatureBatch(cosignatures=[one] * COSIGNATURES_MAX)
     request = peer_service_pb2.ExchangeRequest(cosignatures=many)
     request_type(EXCHANGE).parse(request.SerializeToString())
+
+
+def test_repeated_heartbeats_are_encoded_and_parsed_once_and_all_arrive_in_order() -> None:
+    first, second = (Heartbeat(*ENDS, Index(commit), 0) for commit in (1, 2))
+    batches = [[first], [first], [second], [second, first], [first]]
+    outbox, sent = Outbox(lambda: pytest.fail("a message was dropped")), list[Any]()
+
+    async def stream() -> AsyncIterator[bytes]:
+        for batch in batches:
+            for message in batch:
+                outbox.coalescer.send(message)
+            sent.append(outbox.take())
+            yield sent[-1].SerializeToString()
+
+    async def received() -> list[Any]:
+        return [each async for each in request_type(EXCHANGE)._parsed(stream())]
+
+    requests = asyncio.run(received())
+    assert [list(map(decode, each.consensus.messages)) for each in requests] == batches
+    assert (sent[0] is sent[1], requests[0] is requests[1]) == (True, True)
+    assert (outbox.take(), outbox._message_bytes) == (None, 0)

@@ -33,6 +33,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.calls.cpu_quota import BURST_S, SHARE, CpuQuota
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.preparation import MAX_INLINE
+from twinledger.node.peers.consensus_wire import encode
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import Transport
@@ -506,3 +507,24 @@ def test_a_follower_prepares_only_larger_blocks_that_it_will_soon_execute(count,
     entries = [make_entry(bytes(32), Index(n), Term(1), EntryKind.BLOCK, bodies[n]) for n in bodies]
     peers._prepare(entries, Limits())
     assert started == [(raw,) * count for raw in prepared]
+
+
+@looped
+async def test_a_repeated_heartbeat_reaches_the_core_each_time_until_its_node_is_shut_out() -> None:
+    replica = FakeReplica()
+    peers = service(replica, Memory())
+    answers = [HeartbeatResponse(PEER, NodeId("me"), Term(1), number) for number in (1, 2)]
+    first, second, both = (
+        pb.ExchangeRequest(consensus=pb.ConsensusBatch(messages=map(encode, batch)))
+        for batch in (answers[:1], answers[1:], answers)
+    )
+
+    async def requests() -> AsyncIterator[pb.ExchangeRequest]:
+        for each in (first, first, both, both, second, second):
+            yield each
+        peers.resources.records.shut(frozenset({"peer"}))
+        yield second
+
+    with refused(Code.SHUT_OUT):
+        await peers._listen(PEER, requests(), None)
+    assert [answers.index(each) for each in replica.heard] == [0, 0, 0, 1, 0, 1, 1, 1]
