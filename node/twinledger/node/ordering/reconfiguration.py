@@ -104,7 +104,7 @@ class Reconfigurer:
         if leader is None or not self.replica.leads:
             self._watch(leader)
             return
-        if load_configuration(chain).members != core.configuration.members:
+        if load_configuration(chain.newest).members != core.configuration.members:
             return  # the ledger must first record the voters, to know whose votes are needed
         height = chain.consortium_changed_at
         consortium = self.check.consortium(height)

@@ -32,7 +32,7 @@ class Leader:
 
     def __post_init__(self) -> None:
         self.configuration = load_configuration(self.world)
-        self.leads, self.core = True, self
+        self.leads, self.core, self.newest = True, self, self.world
         others = {A, B, C, D} - {self.leader}
         self.progress = {node: SimpleNamespace(caught_up=True, match=9) for node in others}
         chain: Any = self
@@ -46,9 +46,6 @@ class Leader:
 
     def consortium_at(self, _height: int) -> bytes:
         return self.world.leaves[CONSORTIUM_KEY]
-
-    def get(self, key: bytes) -> bytes | None:
-        return self.world.get(key)
 
     def propose_configuration(self, voters: tuple[NodeId, ...], *_: Any) -> None:
         self.proposed.append(voters)
@@ -128,3 +125,12 @@ def test_a_follower_calls_for_another_leader_when_a_removed_one_does_not_go():
     assert follower.calls == 0
     follower.reconfigurer.step()
     assert follower.calls == 1
+
+
+def test_a_change_is_under_way_exactly_while_steps_are_counted():
+    leader = after_a_removal()
+    leader.reconfigurer.step()
+    assert leader.reconfigurer.is_under_way
+    leader.certified_height = leader.world.height
+    leader.reconfigurer.step()
+    assert not leader.reconfigurer.is_under_way
