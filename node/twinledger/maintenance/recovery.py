@@ -10,7 +10,7 @@ A backup can stand for a survivor's folder: its working copy is restored from it
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -63,6 +63,7 @@ from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import at_fork, verify
+from twinledger.storage.chain.holes import discard
 from twinledger.storage.chain.set_changes import check_certified, set_changes
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy, work_folder
@@ -71,7 +72,7 @@ from twinledger.storage.log.check import followers
 from twinledger.storage.log.records import Position
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.set_certificates import complete_book
-from twinledger.storage.snapshots.switch import begin_with
+from twinledger.storage.snapshots.switch import begin_with, prepare_switch, swap_chain
 
 RECOVERY_FILE = "recovery.json"
 _BACKUP_ID: Final = NodeId("restored-for-a-recovery")
@@ -209,8 +210,39 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
     else:
         with opened_copy(data, scratch) as (folder, stores):
             if stores.chain.applied_height is not None:
-                _execute_committed(folder, stores, _certified(stores))
-            yield Survivor(folder, stores)
+                _execute_committed(folder, stores, _committed(stores))
+            old = Survivor(folder, stores)
+            if old.stores.chain.applied_height is None or not _lacks_certified_state(old):
+                yield old
+                return
+            with closing(_executed_again(old)) as rebuilt:
+                yield Survivor(folder, rebuilt)
+
+
+def _lacks_certified_state(old: Survivor) -> bool:
+    """Returns whether a power cut took the state that the fork's proof needs from the chain."""
+    oldest = old.stores.chain.trees.oldest_height
+    return old.certificate is not None and _certified(old.stores) < oldest
+
+
+def _executed_again(old: Survivor) -> Stores:
+    """Closes a working copy's stores, and returns them with a chain that is built anew."""
+    folder, committed, certified = old.folder, _committed(old.stores), _certified(old.stores)
+    snapshot = folder.snapshots.newest(certified)
+    if snapshot is not None and snapshot.manifest.height >= old.stores.log.oldest - 1:
+        old.stores.close()
+        prepare_switch(folder.path, folder.genesis, snapshot, check_room=None)
+        swap_chain(folder.path)
+    elif old.stores.log.oldest == 1:
+        old.stores.close()
+        discard(folder.path / "chain")
+    else:
+        return old.stores  # it can still make a statement, and another survivor the draft
+    with ExitStack() as opened:
+        stores = opened.enter_context(closing(folder.open_stores()))
+        _execute_committed(folder, stores, committed)
+        opened.pop_all()
+    return stores
 
 
 @contextmanager
@@ -226,7 +258,7 @@ def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
             closing(folder.open_stores()) as stores,
         ):
             stores.heads.note_newest(certificate)
-            _execute_committed(folder, stores, _certified(stores))
+            _execute_committed(folder, stores, _committed(stores))
             old = Survivor(folder, stores, is_backup=True)
             _check_certified(old, certificate)
             yield old
@@ -257,14 +289,14 @@ def _check_certified(old: Survivor, certificate: bytes) -> None:
         raise backup_invalid(f"its certificates: {error.detail}") from error
 
 
-def _execute_committed(folder: DataFolder, stores: Stores, certified: int) -> None:
+def _execute_committed(folder: DataFolder, stores: Stores, committed: int) -> None:
     """Executes the committed entries that the chain lacks, for example after a power cut."""
-    chain = stores.chain
+    chain, certified = stores.chain, _certified(stores)
     if chain.applied_height is None:
         chain.apply(genesis_block(Genesis.parse(folder.genesis)))
     applied = chain.applied_height or 0
     parent = Parent.of(chain.header(applied))
-    for entry in log_entries(stores, applied, _committed(stores)):
+    for entry in log_entries(stores, applied, committed):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         chain.apply(execution, certified)  # the fork's proof needs the certified state
         parent = execution.as_parent()

@@ -78,6 +78,8 @@ class Threads:
         """Decodes large messages of other nodes."""
         self.reads = ThreadPoolExecutor(READERS, "reads")
         """Reads the chain for callers."""
+        self.other = ThreadPoolExecutor(thread_name_prefix="other")
+        """Stands in for the event loop's own pool, whose work must end before the stores close."""
         self.content = ThreadPoolExecutor(READERS, "content")
         """Checks, encrypts, writes and reads private values and files."""
 

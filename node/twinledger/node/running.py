@@ -4,6 +4,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Self
@@ -67,6 +68,7 @@ class RunningNode:
         resources = Resources.open(folder, configuration, ask_passphrase, peer_profile)
         try:
             components = Components(resources, protocol_versions)
+            asyncio.get_running_loop().set_default_executor(components.threads.other)
             ports = Ports(resources, components)
             node = cls(resources, components, ports)
             resources.records.listen(node._records_changed)
@@ -128,6 +130,7 @@ class RunningNode:
         self.components.notifier.close()
         self.components.watchers.close()
         await self.ports.close()
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
         self.components.threads.shutdown()
         self.components.heads.save()
         self.resources.stores.close()

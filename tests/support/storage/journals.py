@@ -12,7 +12,7 @@ from twinledger.storage.disk.journal import Journal
 def forge(journal: Path, height: int, key: bytes, change: Callable[[bytes], bytes | None]) -> None:
     """Changes or removes the first record of a block whose key begins with `key`."""
     with closing(Journal(journal, (ChainStore.height_in(journal.parent) or 0) + 1)) as stored:
-        blocks = {each: stored.first_values(b"", range(each, each + 1)) for each in stored.heights}
+        blocks = {each: stored.block(each) for each in stored.heights}
     key = next(each for each in blocks[height] if each.startswith(key))
     if (value := change(blocks[height].pop(key))) is not None:
         blocks[height][key] = value

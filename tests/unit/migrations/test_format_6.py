@@ -45,7 +45,7 @@ def content(chain: Chain) -> dict:
     store = chain.stores.chain
     records = {key: value for key, value in store.view.scan(b"", b"\xff") if key != EXPIRY_KEY}
     for height in range(BLOCKS + 1):
-        records["changed", height] = store.changed.first_values(b"", range(height, height + 1))
+        records["changed", height] = store.changed.block(height)
     for height in range(BLOCKS - KEPT, BLOCKS + 1):
         for twin in (TwinId(f"pump-{number}") for number in range(TWINS)):
             records[twin, height] = ChainProofs(store).twin(twin, height)

@@ -13,6 +13,7 @@ from tests.support.storage.power import flip_bit, shorten
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.storage.disk.journal import Journal, JournalReader
+from twinledger.storage.folder.draft import copy_folder
 
 SEGMENT_BYTES = 400
 ALL = range(1000)
@@ -35,7 +36,9 @@ def filled(folder: Path, heights: range = range(5, 25), seed: int = 0) -> Blocks
 
 
 def content(journal: JournalReader) -> Blocks:
-    return {each: journal.first_values(b"", range(each, each + 1)) for each in journal.heights}
+    blocks = {each: journal.block(each) for each in journal.heights}
+    assert blocks == {each: journal.first_values(b"", range(each, each + 1)) for each in blocks}
+    return blocks
 
 
 def files(folder: Path, pattern: str = "*") -> list[Path]:
@@ -90,6 +93,38 @@ def test_a_file_cut_anywhere_keeps_all_blocks_up_to_the_chains_or_none(tmp_path,
         with opened(tmp_path, 1) as journal:
             assert content(journal) == ({0: {b"a": b"0"}} if length >= whole else {})
     assert "a power cut took recent records" in caplog.text
+
+
+def test_zeros_at_the_end_of_a_file_count_as_a_cut(tmp_path):
+    with opened(tmp_path, 0) as journal:
+        journal.append(0, [(b"a", b"0")])
+        whole = journal.size_bytes
+        journal.append(1, [(b"a", b"1")])
+    (file,) = files(tmp_path)
+    stored = file.read_bytes()
+    for length in (whole, whole + 10, len(stored) - 1):
+        file.parent.mkdir(exist_ok=True)
+        file.write_bytes(stored[:length].ljust(len(stored), b"\0"))
+        with opened(tmp_path, 2) as journal:
+            assert not journal.heights
+
+
+def test_a_working_copy_shares_sealed_files_and_never_changes_them(tmp_path):
+    blocks = filled(tmp_path)
+    (tmp_path / "copy").mkdir()
+    copy_folder(tmp_path / "journal", tmp_path / "copy/journal")
+    assert [file.stat().st_nlink for file in files(tmp_path)[-3:]] == [2, 2, 1]
+    filled(tmp_path / "copy", range(7, 12), seed=3)
+    with opened(tmp_path, 25) as journal:
+        assert content(journal) == blocks
+
+
+def test_many_small_records_seal_a_segment_too(tmp_path, monkeypatch):
+    monkeypatch.setattr("twinledger.storage.disk.journal.LINES_BYTES", 50)
+    with opened(tmp_path, 0) as journal:
+        for height in range(3):
+            journal.append(height, [(b"a", b""), (b"b", b"")])
+    assert len(files(tmp_path, "*.index")) == 2
 
 
 def test_a_journal_that_is_behind_starts_anew_and_leaves_no_files(tmp_path):

@@ -219,7 +219,7 @@ class _Audit:
     def _watch_journals(self, replay: Replay, applied: int) -> None:
         """Has the chain's journals compared with each block as the replay stores it."""
         try:
-            journals = open_journals(self.folder / "chain", applied, 0)
+            journals = open_journals(self.folder / "chain", applied)
             for journal in journals:
                 journal.check()
         except LedgerError as error:

@@ -59,15 +59,14 @@ def journal_differences(
 ) -> Iterator[Finding]:
     """Yields the findings for the block that was just replayed, where the journals have it."""
     height, (replaced, changed) = execution.header.height, journals
-    block = range(height, height + 1)
     if height in changed.heights:
         parts = dict(numbered(encoded_parts(execution.writes)))
-        if changed.first_values(b"", block) != parts:
+        if changed.block(height) != parts:
             yield Finding(height, "chain", f"records changed by block {height}", _DIFFERS)
     if height in replaced.heights:
         comparable = Tolerance(replay.database, replay.start).replaced
         expected, stored = (
-            dict(starmap(comparable, each.first_values(b"", block).items()))
+            dict(starmap(comparable, each.block(height).items()))
             for each in (replay.chain.replaced, replaced)
         )
         for key in sorted(expected.keys() | stored.keys()):

@@ -112,7 +112,7 @@ class ShuttingOut:
         warnings += [
             f"On the shut-out list, but not a member of this consortium: {name[:64]}."
             for name in sorted(self.records.to_shut_out)
-            if name not in known and not is_removed(self.chain, MemberName(name))
+            if name not in known and not is_removed(self.chain.newest, MemberName(name))
         ]
         return warnings
 
@@ -122,6 +122,6 @@ class ShuttingOut:
             self.records.shut(await asyncio.to_thread(change, self.folder, member, undo=undo))
 
     def _known(self) -> list[MemberName]:
-        consortium = load_consortium(self.chain)
+        consortium = load_consortium(self.chain.newest)
         leaving = {member for member, _ in consortium.leaving}
         return sorted(leaving.union(member.name for member in consortium.members))

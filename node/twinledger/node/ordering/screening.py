@@ -38,6 +38,7 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation, is_little
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.replica import Replica
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
 from twinledger.twins.exposure import (
@@ -219,11 +220,15 @@ class Screening:
     ) -> list[Prepared]:
         blocks, learnt = self.progress.blocks, _WithoutContent()
 
+        def suspects_in(chain: ChainReader) -> list[Prepared]:
+            return [each for each in prepared if self._is_suspect(chain, each, puts, learnt)]
+
         def read() -> list[Prepared]:
-            return [each for each in prepared if self._is_suspect(each, puts, learnt)]
+            with self.chain.reading() as chain:
+                return suspects_in(chain)
 
         if is_little([each.raw for each in prepared]):
-            suspects = read()
+            suspects = suspects_in(self.chain)
         else:
             async with self._threads.turn(party):
                 suspects = await asyncio.to_thread(read)
@@ -231,29 +236,31 @@ class Screening:
             self._without_content.update(learnt)
         return suspects
 
-    def _is_suspect(self, prepared: Prepared, puts: bytes | None, learnt: _WithoutContent) -> bool:
+    def _is_suspect(
+        self, chain: ChainReader, prepared: Prepared, puts: bytes | None, learnt: _WithoutContent
+    ) -> bool:
         """Reads the disk, in any thread. `learnt` gains what it finds to be without content."""
         operations = _transaction(prepared).operations
         own_puts = PutPaths.of(operations) if len(operations) > 1 else None
         for value in plain_values(operations):
             twin_id = value.twin_id
             if (
-                self._is_private(value, learnt)
+                self._is_private(chain, value, learnt)
                 or (own_puts and own_puts.meets(twin_id, value.change.rule_path))
                 or (puts != b"" and _may_hold(puts, twin_id) and _may_hold(puts, _top(value)))
             ):
                 return True
         return False
 
-    def _is_private(self, value: PlainValue, learnt: _WithoutContent) -> bool:
+    def _is_private(self, chain: ChainReader, value: PlainValue, learnt: _WithoutContent) -> bool:
         if self._without_content.has(value) or learnt.has(value):
             return False
-        if not tallies.content_count(self.chain, value.twin_id):
+        if not tallies.content_count(chain, value.twin_id):
             learnt.twins.add(value.twin_id)
-        elif not meets_content(self.chain, value):
+        elif not meets_content(chain, value):
             learnt.paths.setdefault(value.twin_id, set()).add(value.change.rule_path)
         else:
-            return not is_public(self.chain, value)
+            return not is_public(chain, value)
         return False
 
     async def _catch_up(self) -> None:
@@ -273,7 +280,7 @@ class Screening:
             time_us, learnt = max(now_us, state.header(height).time_us), _WithoutContent()
             for prepared in suspects:
                 transaction = _transaction(prepared)
-                is_suspect = self._is_suspect(prepared, b"", learnt)
+                is_suspect = self._is_suspect(self.chain, prepared, b"", learnt)
                 if not is_suspect or state.seen(transaction.id, transaction.expires_at_us):
                     continue
                 if judged and time.thread_time() > until_s:

@@ -437,7 +437,8 @@ class Submission:
             else:
                 return _WAITING
         # A block that was stored a moment ago may hold it, and have changed its author's key.
-        return self.chain.location(transaction.id) or refusal
+        may_hold = self.chain.may_hold(transaction.id, transaction.expires_at_us)
+        return (self.chain.location(transaction.id) if may_hold else None) or refusal
 
     def _next_block(self, exposing: Refusals, follower: NodeId | None = None) -> _NextBlock:
         replica = self.proposer.replica

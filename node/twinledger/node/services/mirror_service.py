@@ -125,6 +125,7 @@ class MirrorService:
         try:
             async with asyncio.timeout(STATE_STREAM_S):
                 with share, self._state_streams, self.chain.snapshot() as state:
+                    state.release_past()
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""
                     while after is not None:

@@ -114,6 +114,7 @@ class SnapshotTaker:
         loop = asyncio.get_running_loop()
         try:
             with self.stores.chain.snapshot() as pinned:
+                pinned.release_past()
                 taken = await loop.run_in_executor(
                     self.threads.snapshots, self._write_snapshot, pinned
                 )

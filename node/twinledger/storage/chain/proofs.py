@@ -91,8 +91,11 @@ class ChainProofs:
         proven = self.state(twin_key(twin_id), height)
         if proven.value is None:
             return ProvenTwin(proven, ())
+        # The record has the root of its leaves. If it is unchanged, no older values are needed.
+        newest = self._chain.applied_height or 0
+        is_unchanged = height < newest and proven.value == self._chain.get(twin_key(twin_id))
         with _failure_is_damage(_leaves_mismatch(twin_id, height)):
-            leaves = self._leaves(twin_id, height)
+            leaves = self._leaves(twin_id, newest if is_unchanged else height)
             verify_leaves(TwinRecord.decode(twin_id, proven.value).property_root, leaves)
         return ProvenTwin(proven, leaves)
 

@@ -1,8 +1,8 @@
 """Blocks and agreed state on disk, derived from the log.
 
 All changes of a block go into one write batch together with the applied height, so the state is
-always at the height that it claims (etcd v3.5 wrote the two separately and diverged). No block
-waits for a sync: a power cut leaves an earlier height, and the later blocks are replayed from the
+always at the height that it claims (etcd v3.5 wrote the two separately and diverged). The batch
+is not synced: a power cut leaves an earlier height, and the later blocks are replayed from the
 log. If it leaves a hole instead (``holes``), the chain is rebuilt. Bodies stay in the log.
 
 LevelDB holds the newest state and pages. The journal `replaced` holds what each recent block
@@ -12,7 +12,8 @@ are pruned by deleting files.
 
 import logging
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from threading import BoundedSemaphore
@@ -101,18 +102,24 @@ class ChainSnapshot(ChainReader):
         super().__init__(snapshot, companions)
         self._snapshot = snapshot
         self._slots: BoundedSemaphore | None = slots
-        self._applied = super().applied_height
+        # Without an iterator, which would keep all of LevelDB's files for as long as this is open.
+        record = View.get(snapshot, APPLIED_KEY)
+        self._applied = None if record is None else decode_height(record)
 
     @property
     def applied_height(self) -> int | None:
         """The height this is pinned at."""
         return self._applied
 
+    def release_past(self) -> None:
+        """Lets pruning free the journals' files, for a reader who stays long and needs none."""
+        self.replaced.close()
+        self.changed.close()
+
     def close(self) -> None:
         """Releases the snapshot. Closing twice is harmless."""
         self._snapshot.close()
-        self.replaced.close()
-        self.changed.close()
+        self.release_past()
         slots, self._slots = self._slots, None
         if slots is not None:
             slots.release()
@@ -166,6 +173,9 @@ class ChainStore(ChainReader):
         self._slots = BoundedSemaphore(MAX_SNAPSHOTS)
         self._oldest = 0
         self._head = b""
+        self._headers: dict[int, bytes] = {}
+        """The two newest: the event loop learns of a block a moment after it is stored."""
+        self._receipts_from = super().receipts_from
         self._consortium: tuple[int, bytes] | None = None
         """The newest height that changed the consortium's leaf, and that leaf."""
 
@@ -264,18 +274,33 @@ class ChainStore(ChainReader):
             return newest[1]
         return super().consortium_at(height)
 
-    def locations(self, transaction_ids: Iterable[TransactionId]) -> dict[TransactionId, Location]:
-        """Returns the locations of those transactions that are in blocks."""
+    def header_bytes(self, height: int) -> bytes:
+        """Returns a block's header, as any reader does; a recent one from memory."""
+        return self._headers.get(height) or super().header_bytes(height)
+
+    @property
+    def receipts_from(self) -> int:
+        """The oldest height whose receipts are kept."""
+        return self._receipts_from
+
+    @contextmanager
+    def reading(self) -> Iterator[ChainReader]:
+        """Yields a reader for many lookups in a thread. It may miss blocks stored meanwhile."""
         view = self._database.seeking()
         try:
-            location = ChainReader(view, self._companions).location
-            return {each: at for each in transaction_ids if (at := location(each))}
+            yield ChainReader(view, self._companions)
         finally:
             view.release()
+
+    def locations(self, transaction_ids: Iterable[TransactionId]) -> dict[TransactionId, Location]:
+        """Returns the locations of those transactions that are in blocks."""
+        with self.reading() as chain:
+            return {each: at for each in transaction_ids if (at := chain.location(each))}
 
     def resume(self) -> None:
         """Continues a stored chain. Only audits do so without checking it against a log."""
         if self._applied is not None:
+            self._headers = {self._applied: self.header_bytes(self._applied)}
             self._head = self.header(self._applied).hash()
             self._oldest = self.trees.oldest_height
             changed_at = self.consortium_changed_at
@@ -310,6 +335,8 @@ class ChainStore(ChainReader):
         if leaf := writes.get(CONSORTIUM_KEY):
             self._consortium = height, leaf
         self._applied, self._head, self._oldest = height, execution.header_hash, oldest
+        self._headers[height] = execution.header_bytes
+        self._headers.pop(height - 2, None)
         self._pages.advance(execution.tree)
         self.parent_state.advance(writes)
         self._replaced.drop_before(oldest + 1)
@@ -341,6 +368,7 @@ class ChainStore(ChainReader):
         """
         pruned = range(self.receipts_from, oldest)
         if pruned:
+            self._receipts_from = oldest  # first, so that no reader takes the deletion for damage
             changes: list[Change] = [(receipts_key(height), None) for height in pruned]
             self._database.write([*changes, (RECEIPTS_FROM_KEY, encode_height(oldest))], sync=False)
 
@@ -361,9 +389,13 @@ class ChainStore(ChainReader):
         if not self._slots.acquire(blocking=False):
             raise LedgerError(Code.OVERLOADED, f"{MAX_SNAPSHOTS} reads are open")
         try:
-            snapshot = self._database.snapshot(self.check_read)
-            # After the database's, so that they have its newest block.
-            replaced = self._replaced.snapshot(self.check_read)
+            while True:  # again, if a block pruned what the database's snapshot still counts on
+                oldest = self._replaced.heights.start
+                snapshot = self._database.snapshot(self.check_read)
+                replaced = self._replaced.snapshot(self.check_read)
+                if replaced.heights.start == oldest:
+                    break
+                snapshot.close()
             changed = self._changed.snapshot(self.check_read)
             companions = replace(self._companions, replaced=replaced, changed=changed)
             return ChainSnapshot(snapshot, companions, self._slots)
@@ -419,10 +451,14 @@ class ChainStore(ChainReader):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
 
 
-def open_journals(path: Path, applied: int | None, changes_bytes: int) -> tuple[Journal, Journal]:
+def open_journals(
+    path: Path, applied: int | None, changes_bytes: int = KEPT_CHANGES_BYTES
+) -> tuple[Journal, Journal]:
     """Opens the journals `replaced` and `changed` of a chain, as `Journal` does."""
     following = 0 if applied is None else applied + 1
     replaced = Journal(path / REPLACED, following)
+    if not changes_bytes:
+        following = 0  # which deletes all its files
     return replaced, Journal(path / CHANGED, following, segment_bytes(changes_bytes))
 
 

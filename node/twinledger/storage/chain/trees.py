@@ -119,9 +119,8 @@ class ChainTrees:
 
     def replaced_keys(self, height: int) -> tuple[bytes, ...]:
         """Returns the state keys whose values a block changed or removed, if still listed."""
-        return tuple(
-            [key[len(STATE_PREFIX) :] for key in self._replaced.keys(STATE_PREFIX, height)]
-        )
+        keys = self._replaced.block(height)
+        return tuple([key[len(STATE_PREFIX) :] for key in keys if key.startswith(STATE_PREFIX)])
 
     def value_at(self, key: bytes, height: int) -> bytes | None:
         """Returns the value that a key of the state had after a kept height.

@@ -4,6 +4,6 @@ Nothing here knows what the bytes mean, or retries a failed write.
 
 Read in this order: ``failure`` (the errors), ``database`` (LevelDB), ``write_ahead`` (the syncs
 that LevelDB leaves out), ``durable_file``, ``two_slots`` (a file that survives a torn write),
-``journal`` and ``segment`` (short-lived records in plain files) and ``room`` (free space and the
-reserve).
+``journal``, ``segment`` and ``segment_index`` (short-lived records in plain files) and ``room``
+(free space and the reserve).
 """

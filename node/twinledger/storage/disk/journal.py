@@ -13,8 +13,7 @@ import logging
 import os
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -29,11 +28,15 @@ from twinledger.storage.disk.failure import (
     as_storage_failure,
     os_failure,
 )
-from twinledger.storage.disk.segment import Entry, Index, Record, Segment
+from twinledger.storage.disk.segment import Record, Segment
+from twinledger.storage.disk.segment_index import Entry, GrowingIndex, Query, SealedIndex, escaped
 
 SEGMENT_BYTES: Final = 8 << 20
 """A segment ends with the block that brings it to this size."""
-_CACHED_INDEXES: Final = 6
+LINES_BYTES: Final = 1 << 20
+"""Or its index to this one, which bounds the time that it takes to search and to sort."""
+_OPEN_INDEXES_MAX: Final = 16
+"""Each keeps a file open."""
 _DELETED_AT_ONCE: Final = 2
 """The most segments that one call deletes, so that a lowered limit stalls no block."""
 
@@ -50,12 +53,12 @@ class JournalReader:
     def __init__(
         self,
         segments: tuple[Segment, ...] = (),
-        read_index: Callable[[Path, int], Index] = Index.read,
+        indexes: dict[int, SealedIndex] | None = None,
         check_read: CheckRead | None = None,
     ) -> None:
-        """Without arguments it has no blocks."""
+        """Without arguments it has no blocks. All readers of a journal share the open `indexes`."""
         self._segments = segments
-        self._read_index = read_index
+        self._indexes = {} if indexes is None else indexes
         self._check_read = check_read
 
     @property
@@ -66,29 +69,27 @@ class JournalReader:
 
     def first_value(self, key: bytes, heights: range) -> bytes | None:
         """Returns a key's value in the earliest of these blocks that has it."""
-        for segment, entry in self._search(self._segments, key, heights, whole=True):
-            return segment.value(entry)
-        return None
+        return self._value(self._segments, key, heights)
 
     def only_value(self, key: bytes, heights: range) -> bytes | None:
         """Returns the value of a key that at most one block has, searching new segments first."""
-        for segment, entry in self._search(reversed(self._segments), key, heights, whole=True):
-            return segment.value(entry)
-        return None
+        return self._value(reversed(self._segments), key, heights)
 
     def first_values(self, prefix: bytes, heights: range) -> dict[bytes, bytes]:
         """Returns the `first_value` of every key with a prefix."""
         values = dict[bytes, bytes]()
-        for segment, entry in self._search(self._segments, prefix, heights, whole=False):
-            if entry.key not in values:
-                self._check(len(entry.key) + entry.size)
-                values[entry.key] = segment.value(entry)
+        for segment, entry in self._search(self._segments, Query(escaped(prefix), values), heights):
+            self._check(len(entry.key) + entry.size)
+            values[entry.key] = segment.value(entry)
         return values
 
-    def keys(self, prefix: bytes, height: int) -> list[bytes]:
-        """Returns the keys with a prefix that a block has."""
-        entries = self._search(self._segments, prefix, range(height, height + 1), whole=False)
-        return [entry.key for _, entry in entries]
+    def block(self, height: int) -> dict[bytes, bytes]:
+        """Returns the records of a block; none if it is not kept."""
+        for segment in self._segments:
+            if segment.first <= height < segment.stop:
+                index, number = self._index(segment), height - segment.first
+                return segment.block(height, index.offset(number), index.offset(number + 1))
+        return {}
 
     def check(self) -> None:
         """Checks all files against their checksums."""
@@ -99,19 +100,30 @@ class JournalReader:
         """Allows the files to be deleted. Closing twice is harmless."""
         self._segments = ()
 
+    def _value(self, segments: Iterable[Segment], key: bytes, heights: range) -> bytes | None:
+        for segment, entry in self._search(segments, Query(escaped(key) + b"\t"), heights):
+            return segment.value(entry)
+        return None
+
     def _search(
-        self, segments: Iterable[Segment], prefix: bytes, heights: range, *, whole: bool
+        self, segments: Iterable[Segment], query: Query, heights: range
     ) -> Iterator[tuple[Segment, Entry]]:
         for segment in segments:
             first, stop = segment.first, segment.stop
-            blocks = range(max(heights.start, first) - first, min(heights.stop, stop) - first)
-            if not blocks:
-                continue
-            self._check(0)
-            index = segment.index or self._read_index(segment.index_path, segment.stop - first)
-            for entry in index.search(prefix, blocks, whole=whole):
+            if heights.start < stop and first < heights.stop:
                 self._check(0)
-                yield segment, entry
+                blocks = range(max(heights.start, first) - first, min(heights.stop, stop) - first)
+                for entry in self._index(segment).search(query, blocks):
+                    yield segment, entry
+
+    def _index(self, segment: Segment) -> GrowingIndex | SealedIndex:
+        index = segment.index or self._indexes.get(segment.first)
+        if index is None:
+            index = segment.open_index()
+            if len(self._indexes) >= _OPEN_INDEXES_MAX:
+                self._indexes.clear()
+            self._indexes[segment.first] = index
+        return index
 
     def _check(self, size_bytes: int) -> None:
         if self._check_read is not None:
@@ -130,7 +142,7 @@ class Journal(JournalReader):
         """
         with as_storage_failure(f"open the chain's folder '{folder.name}'"):
             segments = _recovered(folder, following)
-        super().__init__(segments, lru_cache(_CACHED_INDEXES)(Index.read))
+        super().__init__(segments)
         self._folder = folder
         self._segment_bytes = SEGMENT_BYTES if segment_bytes is None else segment_bytes
         self._file: int | None = None
@@ -141,7 +153,7 @@ class Journal(JournalReader):
 
     def snapshot(self, check_read: CheckRead | None = None) -> JournalReader:
         """Returns a reader whose blocks stay on the disk until the caller closes it."""
-        return JournalReader(self._segments, self._read_index, check_read)
+        return JournalReader(self._segments, self._indexes, check_read)
 
     def append(self, height: int, records: Iterable[Record]) -> None:
         """Adds the next block. Repeating the newest one has no effect.
@@ -193,9 +205,10 @@ class Journal(JournalReader):
 
     def _append(self, records: Iterable[Record]) -> None:
         segment = self._segments[-1]
-        if segment.index is not None and segment.size_bytes >= max(1, self._segment_bytes):
+        is_full = segment.size_bytes >= max(1, self._segment_bytes)
+        if segment.index is not None and (is_full or len(segment.index.lines) >= LINES_BYTES):
             os.fdatasync(self._opened())
-            write_durably(segment.index_path, segment.index.encode())
+            write_durably(segment.index_path, segment.index.sealed())
             segment.index = None
         if segment.index is None:
             self._begin_segment()
@@ -206,9 +219,9 @@ class Journal(JournalReader):
         unwritten = memoryview(frame)
         while unwritten:
             unwritten = unwritten[os.write(file, unwritten) :]
-        segment.index.add(lines)  # first, so that a reader who sees the block finds its lines
-        segment.stop += 1
         segment.size_bytes += len(frame)
+        segment.index.add(lines, segment.size_bytes)
+        segment.stop += 1  # last, so that a reader who sees the block finds its lines
         self.size_bytes += len(frame)
 
     def _opened(self) -> int:
@@ -221,11 +234,12 @@ class Journal(JournalReader):
     def _begin_segment(self) -> None:
         self.close()
         following = self.heights.stop
-        self._segments += (Segment(self._folder, following, following, index=Index()),)
+        self._segments += (Segment(self._folder, following, following, index=GrowingIndex()),)
 
     def _drop_oldest(self) -> None:
         oldest, self._segments = self._segments[0], self._segments[1:]
         self.size_bytes -= oldest.size_bytes
+        self._indexes.pop(oldest.first, None)
         self._dropped.append((weakref.ref(oldest), oldest.index_path, oldest.path))
 
     def _delete_dropped(self) -> None:
@@ -263,9 +277,19 @@ def _recovered(folder: Path, following: int) -> tuple[Segment, ...]:
     if files - kept:
         sync_directory(folder)  # or a seal could come back for a segment that has changed
     if not segments:
-        return (Segment(folder, following, following, index=Index()),)
-    os.truncate(segments[0].path, segments[0].size_bytes)
+        return (Segment(folder, following, following, index=GrowingIndex()),)
+    newest = segments[0]
+    if newest.path.stat().st_nlink > 1:  # a working copy shares it with the original
+        write_durably(newest.path, newest.path.read_bytes())
+    os.truncate(newest.path, newest.size_bytes)
     return tuple(reversed(segments))
+
+
+def is_sealed(path: Path) -> bool:
+    """Returns whether a file belongs to a sealed segment, and so may be shared by a hard link."""
+    if _is_segment(path):
+        return any(path.parent.glob(f"{path.stem}-*.index"))
+    return path.suffix == ".index"
 
 
 def _is_segment(path: Path) -> bool:

@@ -5,25 +5,29 @@
     header   height u64, size of the values u32, size of the lines u32, CRC-32 of the lines u32,
              CRC-32 of these 20 bytes u32
     values   the values of the block's records, one after the other
-    lines    for each record: a line feed, its key, a tab, and then its value's offset in the file,
-             size and CRC-32, in 8 hex digits each. A key's '%' and line feeds are percent-encoded.
+    lines    the lines of ``segment_index`` for these records
 
-The lines of all frames together are the index. It is searched as text, which needs no work when a
-block is written and finds prefixes too. The index of the newest segment is in memory. A full
-segment is synced and then sealed by the file `FIRST-LAST.index`:
-
-    CRC-32 of the rest u32, the end of each block's lines u32, the lines
+A full segment is synced, and then sealed by its index file `FIRST-LAST.index`.
 """
 
+import mmap
 import os
 import struct
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, NamedTuple, Self
+from typing import Final, Self
 from zlib import crc32
 
 from twinledger.storage.disk.failure import REBUILD_CHAIN, DataDamaged, damaged, os_failure
+from twinledger.storage.disk.segment_index import (
+    Entry,
+    GrowingIndex,
+    SealedIndex,
+    entries_of,
+    line_of,
+)
 
 Record = tuple[bytes, bytes]
 """A key and its value."""
@@ -31,81 +35,26 @@ Record = tuple[bytes, bytes]
 _HEADER: Final = struct.Struct(">QIII")
 _CRC: Final = struct.Struct(">I")
 _HEADER_BYTES: Final = _HEADER.size + _CRC.size
-_ADDRESS: Final = struct.Struct(">III")
-_ADDRESS_DIGITS: Final = 2 * _ADDRESS.size
-
-
-class Entry(NamedTuple):
-    """A line of the index."""
-
-    key: bytes
-    offset: int
-    size: int
-    crc: int
-
-
-@dataclass(slots=True)
-class Index:
-    """The lines of a segment. One thread adds blocks; any thread may search.
-
-    Attributes:
-        ends: The size of `lines` after no block, after one block, and so on.
-    """
-
-    lines: bytearray = field(default_factory=bytearray)
-    ends: list[int] = field(default_factory=lambda: [0])
-
-    def add(self, lines: bytes) -> None:
-        """Adds the lines of the next block."""
-        self.lines += lines
-        self.ends.append(len(self.lines))
-
-    def search(self, prefix: bytes, blocks: range, *, whole: bool) -> Iterator[Entry]:
-        """Yields the entries of some blocks whose keys begin with a prefix, or are `whole` it."""
-        needle = b"\n" + _escaped(prefix) + (b"\t" if whole else b"")
-        lines, start, stop = self.lines, self.ends[blocks.start], self.ends[blocks.stop]
-        while (begin := lines.find(needle, start, stop)) >= 0:
-            end = lines.find(b"\n", begin + 1, stop)
-            start = stop if end < 0 else end
-            key = bytes(lines[begin + 1 : start - _ADDRESS_DIGITS - 1])
-            key = key.replace(b"%0A", b"\n").replace(b"%25", b"%")
-            if key == prefix if whole else key.startswith(prefix):  # a key may contain a tab
-                address = bytes.fromhex(lines[start - _ADDRESS_DIGITS : start].decode())
-                yield Entry(key, *_ADDRESS.unpack(address))
-
-    def encode(self) -> bytes:
-        """Returns the content of the index file."""
-        content = struct.pack(f">{len(self.ends) - 1}I", *self.ends[1:]) + self.lines
-        return _CRC.pack(crc32(content)) + content
-
-    @classmethod
-    def read(cls, path: Path, blocks: int) -> Self:
-        """Reads the index file of so many blocks.
-
-        Raises:
-            LedgerError: DATA_DAMAGED.
-            StorageFailure: the read failed.
-        """
-        content, ends = _read(path), struct.Struct(f">{blocks}I")
-        start = _CRC.size + ends.size
-        if len(content) < start or content[: _CRC.size] != _CRC.pack(crc32(content[_CRC.size :])):
-            raise _damaged(path)
-        return cls(bytearray(content[start:]), [0, *ends.unpack_from(content, _CRC.size)])
 
 
 @dataclass(slots=True, weakref_slot=True)
 class Segment:
     """The blocks from `first` up to, but without, `stop`.
 
+    Any method that reads raises LedgerError DATA_DAMAGED for data that does not read back as it was
+    written, and StorageFailure if a read fails.
+
     Attributes:
         index: None once the segment is sealed.
+        is_index_checked: Whether its index file has been found to match its checksum.
     """
 
     folder: Path
     first: int
     stop: int
     size_bytes: int = 0
-    index: Index | None = None
+    index: GrowingIndex | None = None
+    is_index_checked: bool = False
 
     @property
     def path(self) -> Path:
@@ -117,88 +66,116 @@ class Segment:
         """The file that seals it."""
         return self.folder / f"{self.first}-{self.stop - 1}.index"
 
-    def value(self, entry: Entry) -> bytes:
-        """Reads the value of an entry.
-
-        Raises:
-            LedgerError: DATA_DAMAGED.
-            StorageFailure: the read failed.
-        """
-        value = _read(self.path, entry.offset, entry.size)
-        if len(value) != entry.size or crc32(value) != entry.crc:
-            raise _damaged(self.path)
-        return value
-
-    def check(self) -> None:
-        """Reads every byte of its files.
-
-        Raises:
-            LedgerError: DATA_DAMAGED.
-            StorageFailure: the read failed.
-        """
-        blocks = self.stop - self.first
-        if not blocks:
-            return
-        index = self.index or Index.read(self.index_path, blocks)
-        if self.scan(self.folder, self.first, self.stop).index != index:
-            raise _damaged(self.path)
-        for entry in index.search(b"", range(blocks), whole=False):
-            self.value(entry)
-
     def frame(self, records: Iterable[Record]) -> tuple[bytes, bytes]:
         """Returns the frame of the next block, and its lines."""
         start = offset = self.size_bytes + _HEADER_BYTES
         values, entries = list[bytes](), list[bytes]()
         for key, value in records:
-            entries.append(
-                b"\n%b\t%08x%08x%08x" % (_escaped(key), offset, len(value), crc32(value))
-            )
+            entries.append(line_of(key, offset, value))
             values.append(value)
             offset += len(value)
         lines = b"".join(entries)
         header = _HEADER.pack(self.stop, offset - start, len(lines), crc32(lines))
         return b"".join([header, _CRC.pack(crc32(header)), *values, lines]), lines
 
+    def value(self, entry: Entry) -> bytes:
+        """Reads the value of an entry."""
+        return self._checked(entry, self._read(entry.offset, entry.size))
+
+    def block(self, height: int, start: int, end: int) -> dict[bytes, bytes]:
+        """Reads the records of the frame between two offsets."""
+        frame = self._read(start, end - start)
+        lines, size = self._lines_at(frame, 0, height)
+        if size != end - start:
+            raise _damaged(self.path)
+        return {
+            each.key: self._checked(
+                each, frame[each.offset - start : each.offset - start + each.size]
+            )
+            for each in entries_of(lines)
+        }
+
+    def open_index(self) -> SealedIndex:
+        """Maps the index file into memory."""
+        with _reading(self.index_path), self.index_path.open("rb") as file:
+            if not os.fstat(file.fileno()).st_size:
+                raise _damaged(self.index_path)
+            content = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        index = SealedIndex(content, self.stop - self.first)
+        if not self.is_index_checked and not index.is_whole:
+            raise _damaged(self.index_path)
+        self.is_index_checked = True
+        return index
+
+    def check(self) -> None:
+        """Reads every byte of its files."""
+        if self.stop == self.first:
+            return
+        scanned = self.scan(self.folder, self.first, self.stop)
+        if scanned.stop != self.stop or scanned.index is None:
+            raise _damaged(self.path)
+        for entry in entries_of(bytes(scanned.index.lines)):
+            self.value(entry)
+        if self.index is None:
+            with _reading(self.index_path):
+                if self.index_path.read_bytes() != scanned.index.sealed():
+                    raise _damaged(self.index_path)
+
     @classmethod
     def scan(cls, folder: Path, first: int, stop: int) -> Self:
-        """Indexes a segment from its frames, up to the height `stop` or to a frame that is cut off.
-
-        Raises:
-            LedgerError: DATA_DAMAGED.
-            StorageFailure: the read failed.
-        """
-        segment = cls(folder, first, first, index=(index := Index()))
-        content = _read(segment.path)
-        while segment.stop < stop and segment.size_bytes + _HEADER_BYTES <= len(content):
-            start = segment.size_bytes
-            height, values_bytes, lines_bytes, crc = _HEADER.unpack_from(content, start)
-            (header_crc,) = _CRC.unpack_from(content, start + _HEADER.size)
-            if height != segment.stop or crc32(content[start : start + _HEADER.size]) != header_crc:
-                raise _damaged(segment.path)
-            end = start + _HEADER_BYTES + values_bytes + lines_bytes
-            if end > len(content):
+        """Indexes a segment from its frames, up to the height `stop` or to one that is cut off."""
+        segment = cls(folder, first, first, index=(index := GrowingIndex()))
+        with _reading(segment.path):
+            content = segment.path.read_bytes()
+        written = len(content.rstrip(b"\0"))  # some file systems leave zeros after a power cut
+        while segment.stop < stop and segment.size_bytes < written:
+            try:
+                lines, size = segment._lines_at(content, segment.size_bytes, segment.stop)
+            except DataDamaged:
+                if written == len(content):
+                    raise
                 break
-            lines = content[end - lines_bytes : end]
-            if crc32(lines) != crc:
-                raise _damaged(segment.path)
-            index.add(lines)
-            segment.stop, segment.size_bytes = height + 1, end
+            if not size:
+                break
+            segment.stop, segment.size_bytes = segment.stop + 1, segment.size_bytes + size
+            index.add(lines, segment.size_bytes)
         return segment
 
+    def _lines_at(self, content: bytes, start: int, height: int) -> tuple[bytes, int]:
+        """Returns the lines and the size of a frame; the size is 0 if it is cut off."""
+        if start + _HEADER_BYTES > len(content):
+            return b"", 0
+        stored_height, values_bytes, lines_bytes, crc = _HEADER.unpack_from(content, start)
+        (header_crc,) = _CRC.unpack_from(content, start + _HEADER.size)
+        if stored_height != height or crc32(content[start : start + _HEADER.size]) != header_crc:
+            raise _damaged(self.path)
+        end = start + _HEADER_BYTES + values_bytes + lines_bytes
+        if end > len(content):
+            return b"", 0
+        lines = content[end - lines_bytes : end]
+        if crc32(lines) != crc:
+            raise _damaged(self.path)
+        return lines, end - start
 
-def _escaped(key: bytes) -> bytes:
-    return key.replace(b"%", b"%25").replace(b"\n", b"%0A")
+    def _checked(self, entry: Entry, value: bytes) -> bytes:
+        if len(value) != entry.size or crc32(value) != entry.crc:
+            raise _damaged(self.path)
+        return value
+
+    def _read(self, offset: int, size: int) -> bytes:
+        path = self.path
+        with _reading(path):
+            descriptor = os.open(path, os.O_RDONLY)
+            try:
+                return os.pread(descriptor, size, offset)
+            finally:
+                os.close(descriptor)
 
 
-def _read(path: Path, offset: int = 0, size: int | None = None) -> bytes:
+@contextmanager
+def _reading(path: Path) -> Iterator[None]:
     try:
-        if size is None:
-            return path.read_bytes()
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            return os.pread(descriptor, size, offset)
-        finally:
-            os.close(descriptor)
+        yield
     except FileNotFoundError as error:
         raise _damaged(path) from error
     except OSError as error:

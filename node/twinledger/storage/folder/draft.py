@@ -18,6 +18,7 @@ from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.storage.disk.durable_file import share_file, write_durably
 from twinledger.storage.disk.failure import as_storage_failure
+from twinledger.storage.disk.journal import is_sealed
 from twinledger.storage.snapshots.files import is_chunk
 
 _LEFT_OUT: Final = frozenset({"lock", "LOCK", "reserve"})
@@ -119,8 +120,8 @@ def _sync(path: Path) -> None:
 def copy_folder(source: Path, target: Path) -> None:
     """Creates a working copy. The target must not exist yet.
 
-    LevelDB's tables and the chunks of snapshots never change, so they are hard-linked and take no
-    space. Everything else is copied.
+    LevelDB's tables, sealed segments and the chunks of snapshots never change, so they are
+    hard-linked and take no space. Everything else is copied.
 
     Raises:
         StorageFailure: the disk failed or is full.
@@ -130,7 +131,7 @@ def copy_folder(source: Path, target: Path) -> None:
         for path in sorted(source.iterdir()):
             if paths.is_dir(path):
                 copy_folder(path, target / path.name)
-            elif path.suffix == ".ldb" or is_chunk(path):
+            elif path.suffix == ".ldb" or is_chunk(path) or is_sealed(path):
                 share_file(path, target / path.name)
             elif paths.is_file(path) and path.name not in _LEFT_OUT:
                 shutil.copyfile(path, target / path.name)

@@ -72,13 +72,15 @@ def test_a_lowered_budget_is_reached_in_bounded_steps_and_zero_keeps_none(tmp_pa
     with closing(Chain.create(tmp_path / "data", kept_changes_bytes=40_000)) as chain:
         chain.grow(60)
     folder, counts = tmp_path / "data/chain/changed", list[int]()
-    with closing(Chain.open(tmp_path / "data", kept_changes_bytes=0)) as chain:
-        for _ in range(6):
+    with closing(Chain.open(tmp_path / "data", kept_changes_bytes=8_000)) as chain:
+        for _ in range(3):
             counts.append(len(list(folder.glob("*.data"))))
             chain.grow(1)
-        assert not chain.stores.chain.changed.heights
-    assert counts[0] > 4
-    assert counts == [max(0, counts[0] - 2 * blocks) for blocks in range(6)]
+        assert len(chain.stores.chain.changed.heights) < 16
+    assert counts[0] - 4 <= counts[2] < counts[0] - 1
+    with closing(Chain.open(tmp_path / "data", kept_changes_bytes=0)) as chain:
+        chain.grow(1)
+        assert (list(chain.stores.chain.changed.heights), list(folder.iterdir())) == ([], [])
 
 
 def test_an_unreadable_part_is_reported(tmp_path: Path) -> None:
