@@ -210,7 +210,7 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
     else:
         with opened_copy(data, scratch) as (folder, stores):
             if stores.chain.applied_height is not None:
-                _execute_committed(folder, stores, _committed(stores))
+                _execute_committed(folder, stores, _certified(stores))
             old = Survivor(folder, stores)
             if old.stores.chain.applied_height is None or not _lacks_certified_state(old):
                 yield old
@@ -240,7 +240,7 @@ def _executed_again(old: Survivor) -> Stores:
         return old.stores  # it can still make a statement, and another survivor the draft
     with ExitStack() as opened:
         stores = opened.enter_context(closing(folder.open_stores()))
-        _execute_committed(folder, stores, committed)
+        _execute_committed(folder, stores, certified, committed)
         opened.pop_all()
     return stores
 
@@ -258,7 +258,7 @@ def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
             closing(folder.open_stores()) as stores,
         ):
             stores.heads.note_newest(certificate)
-            _execute_committed(folder, stores, _committed(stores))
+            _execute_committed(folder, stores, _certified(stores))
             old = Survivor(folder, stores, is_backup=True)
             _check_certified(old, certificate)
             yield old
@@ -289,14 +289,17 @@ def _check_certified(old: Survivor, certificate: bytes) -> None:
         raise backup_invalid(f"its certificates: {error.detail}") from error
 
 
-def _execute_committed(folder: DataFolder, stores: Stores, committed: int) -> None:
-    """Executes the committed entries that the chain lacks, for example after a power cut."""
-    chain, certified = stores.chain, _certified(stores)
+def _execute_committed(folder: DataFolder, stores: Stores, certified: int, known: int = 0) -> None:
+    """Executes the committed entries that the chain lacks, for example after a power cut.
+
+    `known` is a height that was committed, although the stores may no longer show it.
+    """
+    chain = stores.chain
     if chain.applied_height is None:
         chain.apply(genesis_block(Genesis.parse(folder.genesis)))
     applied = chain.applied_height or 0
     parent = Parent.of(chain.header(applied))
-    for entry in log_entries(stores, applied, committed):
+    for entry in log_entries(stores, applied, max(known, _committed(stores))):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         chain.apply(execution, certified)  # the fork's proof needs the certified state
         parent = execution.as_parent()
