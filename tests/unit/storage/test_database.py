@@ -284,6 +284,8 @@ def test_a_lookup_through_an_iterator_finds_only_its_own_key(tmp_path: Path) -> 
             b"",
             None,
         ]
+        assert list(view.short_scan(b"a", b"d")) == [(b"b", b"1")]
+        assert list(view.short_scan(b"c", b"z")) == [(b"d", b"")]
         database.write([(b"b", b"new")], sync=False)
         view.release()
         assert view.get(b"b") == b"new"

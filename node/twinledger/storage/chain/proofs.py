@@ -57,6 +57,7 @@ class ChainProofs:
     def __init__(self, chain: ChainReader) -> None:
         """`chain` is the chain to prove things about."""
         self._chain = chain
+        self._state_roots: dict[int, bytes] = {}
 
     @property
     def size(self) -> int:
@@ -72,8 +73,10 @@ class ChainProofs:
                 BAD_REQUEST for a key of a twin's own tree or of no known kind; DATA_DAMAGED.
         """
         state_leaf_kind(key, Code.BAD_REQUEST)
-        check_kept(self._chain, height)
-        state_root = self._chain.header(height).state_root
+        state_root = self._state_roots.get(height)
+        if state_root is None:
+            check_kept(self._chain, height)
+            state_root = self._state_roots[height] = self._chain.header(height).state_root
         proof = prove(self._chain, Branch(state_root, height), key)
         if proof.end is not End.LEAF:
             return ProvenValue(None, proof)

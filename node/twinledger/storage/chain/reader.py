@@ -126,7 +126,7 @@ class ChainReader:
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields every key that begins with the prefix, with its value, keys ascending by bytes."""
         start = STATE_PREFIX + prefix
-        for key, value in self._view.scan(start, after_prefix(start)):
+        for key, value in self._view.short_scan(start, after_prefix(start)):
             yield key[len(STATE_PREFIX) :], value
 
     def scan_after(self, prefix: bytes, after: bytes) -> Iterator[tuple[bytes, bytes]]:

@@ -31,7 +31,8 @@ UPPER_DIGITS: Final = 4
 MAX_LOWER_PAGES: Final = 24_576
 """A page takes 0.5 to 3.5 KiB."""
 _UPPER_KEY_SIZE: Final = HEIGHT_SIZE + 1 + UPPER_DIGITS
-_REPLACED_PAGES_MAX: Final = 256
+_TOP_KEY_SIZE: Final = HEIGHT_SIZE + 1 + 2
+_LOADED_PAGES_MAX: Final = 512
 _BEYOND_EVERY_HEIGHT: Final = 2**64
 
 
@@ -40,24 +41,25 @@ class PageCache:
 
     The page under a key never changes, so one cache serves every view of the database. Upper pages,
     which all blocks share, stay until a block replaces them; of the others the oldest are evicted.
-    A few replaced pages are kept too, because all proofs at one height need the same upper ones.
+    A few pages that readers loaded are kept too, because all proofs at one height share the top.
     """
 
     def __init__(self, max_lower_pages: int = MAX_LOWER_PAGES) -> None:
         self._upper: dict[PageKey, Page] = {}
         self._lower: OrderedDict[PageKey, Page] = OrderedDict()
         self._max_lower_pages = max_lower_pages
-        self._replaced: dict[PageKey, Page] = {}
+        self._loaded: dict[PageKey, Page] = {}
 
     def get(self, key: PageKey) -> Page | None:
         """Returns a cached page, or None."""
-        return self._upper.get(key) or self._lower.get(key) or self._replaced.get(key)
+        return self._upper.get(key) or self._lower.get(key) or self._loaded.get(key)
 
-    def add_replaced(self, key: PageKey, page: Page) -> None:
-        """Takes a page that a reader found among the replaced ones. For any thread."""
-        if len(self._replaced) >= _REPLACED_PAGES_MAX:
-            self._replaced = {}
-        self._replaced[key] = page
+    def add_loaded(self, key: PageKey, page: Page) -> None:
+        """Takes a page from the disk, if it is among the top 273 of a state. For any thread."""
+        if len(key) <= _TOP_KEY_SIZE and not key[HEIGHT_SIZE]:
+            if len(self._loaded) >= _LOADED_PAGES_MAX:
+                self._loaded = {}
+            self._loaded[key] = page
 
     def advance(self, update: TreeUpdate) -> None:
         """Takes the pages that a block wrote, and drops those that it made stale."""
@@ -100,13 +102,18 @@ class ChainTrees:
 
     def _stored_page(self, key: PageKey) -> Page:
         newest, written = self._view.get(newest_page_key(key)), key[:HEIGHT_SIZE]
+        record: bytes | None
         if newest is not None and newest.startswith(written):
-            return _decoded(key, newest[HEIGHT_SIZE:])
-        record = self._replaced.only_value(PAGE_PREFIX + key, _after(decode_height(written)))
+            record = newest[HEIGHT_SIZE:]
+        else:
+            record = self._replaced.only_value(PAGE_PREFIX + key, _after(decode_height(written)))
         if record is None:
             raise damaged(f"{_page_name(key)} is missing", REBUILD_CHAIN)
-        page = _decoded(key, record)
-        self._cache.add_replaced(key, page)
+        try:
+            page = decode_page(key, record)
+        except LedgerError as error:
+            raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
+        self._cache.add_loaded(key, page)
         return page
 
     def history_hash(self, subtree: SubtreeId) -> bytes:
@@ -136,20 +143,13 @@ class ChainTrees:
         Keys that a later block created are included; only their values reveal that.
         """
         start = STATE_PREFIX + prefix
-        values = dict(self._view.scan(start, after_prefix(start)))
+        values = dict(self._view.short_scan(start, after_prefix(start)))
         values.update(self._replaced.first_values(start, _after(height)))
         return {key[len(STATE_PREFIX) :]: value for key, value in values.items()}
 
 
 def _after(height: int) -> range:
     return range(height + 1, _BEYOND_EVERY_HEIGHT)
-
-
-def _decoded(key: PageKey, record: bytes) -> Page:
-    try:
-        return decode_page(key, record)
-    except LedgerError as error:
-        raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 
 
 def _page_name(key: PageKey) -> str:

@@ -10,6 +10,7 @@ opened by LevelDB's own thread, whose first error fails all later writes (db_imp
 
 import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -42,6 +43,7 @@ WRITE_BUFFER_BYTES: Final = 8 << 20
 _SEEK_NS: Final = 100_000
 """The processor time that a lookup through an iterator may take on average."""
 _EXCESS_NS_MAX: Final = 5_000_000
+_CURSORS_MAX: Final = 16
 
 
 class View:
@@ -78,6 +80,10 @@ class View:
                 yield from pairs
         except plyvel.Error as error:
             raise self._translated(error, "read") from error
+
+    def short_scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yields as `scan` does, for a range that usually has few keys."""
+        return self.scan(start, stop)
 
     def last_key(self, start: bytes, stop: bytes) -> bytes | None:
         """Returns the greatest key of start <= key < stop.
@@ -132,42 +138,63 @@ class SeekingView(View):
     after about a hundred charges (version_set.cc, allowed_seeks). No option turns that off. An
     iterator is charged only once for each megabyte that it returns.
 
-    An iterator is used again, and goes on seeing the database as it was. So a view of the current
-    state must be released whenever that changes.
+    An iterator is used again for keys of the same kind, because it remembers the blocks that it
+    read last. It goes on seeing the database as it was, so a view of the current state must be
+    released whenever that changes.
     """
 
     def __init__(self, source: Any, name: str, remedy: Remedy, budget: SeekBudget) -> None:
         """Use `Database.seeking` instead."""
         super().__init__(source, name, remedy)
         self._budget = budget
-        self._idle: list[Any] = []
-        """The iterators that no thread is using."""
+        self._idle: dict[bytes, Any] = {}
+        """The iterators that no thread is using, by the kind of key that they read last."""
 
     def get(self, key: bytes) -> bytes | None:
         """Returns the value of a key, as View does."""
         if not self._budget.allows():
             return super().get(key)
-        began_ns = time.thread_time_ns()
+        began_ns, kind = time.thread_time_ns(), _kind_of(key)
         try:
-            cursor = self._cursor()
+            cursor = self._cursor(kind)
             cursor.seek(key)
             value: bytes | None = cursor.value() if cursor.valid() and cursor.key() == key else None
         except plyvel.Error as error:
             raise self._translated(error, "read") from error
-        self._idle.append(cursor)
+        self._idle[kind] = cursor
         self._budget.spend(time.thread_time_ns() - began_ns)
         return value
+
+    def short_scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yields as `scan` does, for a range that usually has few keys."""
+        kind = _kind_of(start)
+        try:
+            cursor = self._cursor(kind)
+            cursor.seek(start)
+            while cursor.valid() and (key := cursor.key()) < stop:
+                yield key, cursor.value()
+                cursor.next()
+        except plyvel.Error as error:
+            raise self._translated(error, "read") from error
+        self._idle[kind] = cursor
 
     def release(self) -> None:
         """Closes the iterators, which keep old data in memory and on disk."""
         while self._idle:
-            self._idle.pop().close()
+            self._idle.popitem()[1].close()
 
-    def _cursor(self) -> Any:
-        try:
-            return self._idle.pop()
-        except IndexError:
-            return self._source.raw_iterator(verify_checksums=True)
+    def _cursor(self, kind: bytes) -> Any:
+        """Takes an idle iterator, or opens one. An iterator closes when it is not put back."""
+        cursor = self._idle.pop(kind, None)
+        if cursor is None and len(self._idle) >= _CURSORS_MAX:
+            with suppress(KeyError):  # other threads have taken them all
+                _, cursor = self._idle.popitem()
+        return self._source.raw_iterator(verify_checksums=True) if cursor is None else cursor
+
+
+def _kind_of(key: bytes) -> bytes:
+    """Returns a key's tag, with the two letters that may follow it."""
+    return key[:3] if key[1:3].isalpha() else key[:1]
 
 
 class Snapshot(SeekingView):
@@ -193,7 +220,14 @@ class Snapshot(SeekingView):
 
     def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields pairs, as View does, until `check_read` raises."""
-        for key, value in super().scan(start, stop):
+        return self._checked(super().scan(start, stop))
+
+    def short_scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yields pairs, as View does, until `check_read` raises."""
+        return self._checked(super().short_scan(start, stop))
+
+    def _checked(self, pairs: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+        for key, value in pairs:
             if self._check_read is not None:
                 self._check_read(len(key) + len(value))
             yield key, value

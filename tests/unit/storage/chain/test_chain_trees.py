@@ -230,8 +230,8 @@ def test_proofs_of_old_heights_do_not_fill_the_cache() -> None:
     cache.advance(written(newest))
     keys = [page_key(height, b"") for height in range(1000)]
     for key in keys:
-        cache.add_replaced(key, EMPTY_PAGE)
-    assert 0 < sum(cache.get(key) is not None for key in keys) <= 256
+        cache.add_loaded(key, EMPTY_PAGE)
+    assert 0 < sum(cache.get(key) is not None for key in keys) <= 512
     assert cache.get(newest) is not None
 
 
