@@ -117,12 +117,10 @@ def test_one_nodes_answer_is_no_outcome_while_the_others_are_busy(
         world.check()
         liar = world.leader
 
-        def admit(*_: object) -> Expired:
+        def admit(*_: object) -> Expired | LedgerError:
             if ON.get() is not liar.machine:
-                raise LedgerError(Code.POOL_FULL)
-            if refuses:
-                raise LedgerError(Code.BAD_SIGNATURE)
-            return Expired()
+                return LedgerError(Code.POOL_FULL)
+            return LedgerError(Code.BAD_SIGNATURE) if refuses else Expired()
 
         with world.connected(liar, discover=True) as ledger:
             order = ledger.sign(op.create_twin("order-1"))
@@ -140,8 +138,8 @@ def test_a_call_that_is_cancelled_after_one_refusal_leaves_the_outcome_open(monk
         world.check()
         codes = iter([Code.BAD_SIGNATURE])
 
-        def admit(*_: object) -> None:
-            raise LedgerError(next(codes, Code.POOL_FULL), retry_after_us=1_000_000)
+        def admit(*_: object) -> LedgerError:
+            return LedgerError(next(codes, Code.POOL_FULL), retry_after_us=1_000_000)
 
         with world.connected(world.leader, discover=True) as ledger:
             order = ledger.sign(op.create_twin("order-1"))
@@ -162,10 +160,10 @@ def test_one_refusal_is_no_outcome_while_a_pipeline_waits_to_ask_the_others(
         first = world.leader
         refusing = [site.machine for site in world.up if confirmed or site is first]
 
-        def admit(*_: object) -> None:
+        def admit(*_: object) -> LedgerError:
             if any(ON.get() is machine for machine in refusing):
-                raise LedgerError(Code.BAD_SIGNATURE)
-            raise LedgerError(Code.POOL_FULL, retry_after_us=1_000_000)
+                return LedgerError(Code.BAD_SIGNATURE)
+            return LedgerError(Code.POOL_FULL, retry_after_us=1_000_000)
 
         async def send_and_leave() -> None:
             async with ledger.pipeline(wait=Wait.CERTIFIED) as pipeline:
@@ -188,7 +186,7 @@ def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypat
         raise NotAccepted(Code.BAD_REQUEST)
 
     async def refuse_from_now_on(*_: object) -> None:
-        monkeypatch.setattr(Submission, "standing", refuse)
+        monkeypatch.setattr(Submission, "status", refuse)
         refuse()
 
     async def send() -> LedgerError | None:
