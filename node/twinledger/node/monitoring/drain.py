@@ -84,7 +84,7 @@ class Drain:
                 "transferring leadership: too few nodes would accept this node's block time",
                 extra=fields,
             )
-            self.replica.transfer_to(successor)
+            self.replica.transfer_leadership([successor])
 
     def refusal(self) -> LedgerError | None:
         """Returns the error that refuses writes now, or None if they are accepted."""

@@ -223,14 +223,17 @@ class Replica:
         return max(matches, key=lambda node: matches[node], default=None)
 
     def transfer_to(self, node: NodeId) -> None:
-        """Begins to hand leadership to a node; raises what Raft.transfer_leadership raises."""
+        """Begins to hand leadership to a node; raises what Raft.transfer_leadership raises.
+
+        That may be NotLeader although `leads` was just true: a tick that is due may end the lead.
+        """
         self._ticker.catch_up()
         self.core.transfer_leadership(node)
         self.advance()
 
-    def transfer_leadership(self) -> None:
+    def transfer_leadership(self, among: Collection[NodeId] | None = None) -> None:
         """Begins to hand leadership to the most up-to-date voter, if any is reachable."""
-        furthest = self.furthest_voter()
+        furthest = self.furthest_voter(among)
         if furthest is None:
             return
         try:

@@ -3,11 +3,12 @@
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from tests.support.ledger.refusals import refused
-from tests.support.node_parts.led import BEFORE, ME, Led
+from tests.support.node_parts.led import BEFORE, ME, TICKS, Led
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
@@ -100,6 +101,23 @@ def test_of_two_whose_clocks_are_far_apart_the_one_that_is_behind_leads(behind_s
         assert node.core.transferee == (BEFORE if behind_s > 600 else None)
 
     run_story(story)
+
+
+def test_a_leader_that_loses_its_quorum_just_as_it_hands_over_goes_on_running() -> None:
+    async def story() -> None:
+        node, loop = Led(heartbeat_ticks=4, tick_s=1.0), Mock(time=lambda: 0.0)
+        leading(node)
+        node.hear_time(-3_600_000_000)
+        for _ in range(TICKS - 2):
+            node.core.tick()
+        with node.replica._ticker.running(loop):
+            node.replica.advance()
+            loop.time = lambda: 3.0  # the hand-over makes up for these ticks first
+            assert node.replica.successor_in_time() == BEFORE
+            Drain(ME, node.replica, node.pool, node.notifier).look()
+        assert not node.replica.leads
+
+    asyncio.run(story())
 
 
 def test_draining_waits_for_work_in_progress() -> None:
