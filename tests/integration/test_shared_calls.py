@@ -16,6 +16,7 @@ from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Code, Identity, Ledger, LedgerError, connect
 from twinledger.client.reading import light_client
+from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
@@ -120,6 +121,20 @@ async def test_a_list_returns_no_twin_that_a_node_invents_and_does_not_go_on_for
         next_id = "pump-9"
         with refused(Code.ANSWER_UNPROVEN, "pump-9, which is not a twin"):
             await anext(ledger.twins.list(prefix="pump-"))
+
+
+@looped
+async def test_the_invented_twins_of_an_overlong_page_are_not_read_one_by_one(proxy: LyingNode):
+    def flood(method: str, answer: Any) -> Any:
+        if method != "TwinService.ListTwins":
+            return answer
+        invented = [{"twin_id": f"pump-.{number:04}"} for number in range(PAGE_SIZE)]
+        return type(answer)(twins=[*invented, {"twin_id": "pump-0"}], height=answer.height)
+
+    async with connected(proxy) as ledger:
+        proxy.lie, calls = flood, recorded(proxy)
+        assert [twin.id async for twin in ledger.twins.list(prefix="pump-")] == ["pump-0"]
+    assert calls == ["ListTwins", "Prove", "Prove"]
 
 
 @pytest.mark.parametrize(

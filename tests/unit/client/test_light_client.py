@@ -1,5 +1,6 @@
 """A client continues from its newest head, also after a restart, and never goes back."""
 
+import asyncio
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from pathlib import Path
@@ -104,6 +105,23 @@ async def test_the_next_process_is_not_rolled_back_or_forked_either(
         with refused(code, node.address):
             await ledger.twins.get("tank-1")
     assert TrustedHead.load(f"{path}.head").size == SIZE
+
+
+@looped
+async def test_a_task_that_asks_for_head_after_head_lets_a_waiting_read_go_first(serve) -> None:
+    node, ended = serve(), list[str]()
+    async with connect([node.address], insecure=True) as ledger:
+
+        async def fail(name: str, times: int) -> None:
+            for _ in range(times):
+                with refused(Code.HEAD_ROLLED_BACK):
+                    await ledger.twins.get("tank-1")
+                ended.append(name)
+
+        await ledger.twins.get("tank-1")
+        node.lie = OLDER
+        await asyncio.gather(fail("again", 3), fail("once", 1))
+    assert ended == ["again", "once", "again", "again"]
 
 
 @looped

@@ -295,6 +295,9 @@ class LightClient:
                 separately, because the current head sufficed or the node refused to answer.
         """
         since, required_height = time.monotonic(), self._required_height(min_height, seen)
+        if not self._suffices(required_height, since):
+            # Calls that were just woken go first, or a task that asks in a loop would starve them.
+            await asyncio.sleep(0)
         # A call that waited for another uses the head fetched meanwhile, however slowly. A lock
         # would wake the calls one after the other, too late for them to share their next call.
         while self._advancing is not None and not self._suffices(required_height, since):

@@ -192,7 +192,7 @@ class VerifiedReads:
         wanted = dict.fromkeys([*ids, next_id] if next_id else ids, ())
         if not wanted:
             return (), ""
-        if as_hints:
+        if as_hints and len(ids) <= request.page_size:  # each invented twin costs several calls
             *_, last_id = map(check_twin_id, wanted)
             last = proofs.parts({last_id: ()})
             if (await self._light.ask(last, seconds, hint_height=page.height)).claim.twins:
