@@ -36,6 +36,7 @@ from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.status import leader_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
+from twinledger.v1.operator_service_pb2 import TransferLeadershipRequest
 
 NODES: Final = 3
 TOOK_EFFECT: Final = (ledger_service_pb2.STAGE_COMMITTED, ledger_service_pb2.STAGE_CERTIFIED)
@@ -85,17 +86,32 @@ async def consortium(folder: Path) -> AsyncIterator[Consortium]:
 
 @asynccontextmanager
 async def running(devnet: Devnet) -> AsyncIterator[Consortium]:
-    """Runs the nodes of a devnet, and connects to each."""
+    """Runs the nodes of a devnet, and connects to each. The node of the client's member leads.
+
+    Through another member's node the SDK first asks which paths are private, so the figures would
+    depend on who wins the election.
+    """
     async with AsyncExitStack() as stack:
         stack.callback(devnet.down)
         leader = leader_of(await devnet.up())
         if leader is None:
             raise LedgerError(Code.NO_LEADER)
+        own = next(it for it in devnet.layout.nodes if it.member == devnet.layout.default_member)
+        if leader.entry != own:
+            await _hand_over(devnet, leader.entry, own)
         clients = {
             node: await stack.enter_async_context(client_of(devnet, node))
             for node in devnet.layout.nodes
         }
-        yield Consortium(devnet, leader.entry, clients.pop(leader.entry), clients)
+        yield Consortium(devnet, own, clients.pop(own), clients)
+
+
+async def _hand_over(devnet: Devnet, leader: NodeEntry, successor: NodeEntry) -> None:
+    layout, address = devnet.layout, leader.client_address
+    admin = layout.identity(f"{leader.member}/admin")
+    async with connect(address, profile=layout.profile, identity=admin, discover=False) as client:
+        request = TransferLeadershipRequest(to=successor.name)
+        await stubs_of(client).operator.TransferLeadership(request, timeout=PATIENCE_SECONDS)
 
 
 def client_of(

@@ -8,7 +8,7 @@ in the same manner.
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from statistics import mean
@@ -122,6 +122,18 @@ async def _workload(name: str, in_flight: int, folder: Path, scale: Scale) -> Na
         return _named(figures, servers)
 
 
+async def _foreign(folder: Path, scale: Scale) -> Named:
+    """Writes once to each twin, one at a time, through another member's node."""
+    async with ledger.consortium(folder) as nodes:
+        foreign, *_ = nodes.followers.values()
+        workload, load = (
+            KINDS["sdk"].on(replace(nodes, client=foreign)),
+            Load(1, scale.seconds(_SECONDS)),
+        )
+        figures = await measure(workload, load, 0.0, nodes.servers, count=KEYS)
+        return _named(figures, nodes.servers)
+
+
 async def _on_cached(
     folder: Path, twins: int, age: int, seconds: float, warm_up: float, count: int | None = None
 ) -> Named:
@@ -202,6 +214,7 @@ PROBES: Final = {
     "growth": Probe(_live(_growth), ((_FEW_TWINS, 0), (_MANY_TWINS, 0)), is_long=True),
     "reads": Probe(_live(_reads)),
     "list": Probe(_live(_list), is_long=True),
+    "foreign": Probe(_live(_foreign)),
     "idle": Probe(_live(_idle), ((KEYS, 0),)),
     **{
         f"{name}-{in_flight}": Probe(_live(partial(_workload, name, in_flight)))

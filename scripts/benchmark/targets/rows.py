@@ -93,6 +93,7 @@ ROWS: Final = (
     Row("list", "node_us", "the node's CPU for one twin, µs"),
     Row("fifty-40", "rate", "updates a second in transactions of 50", Goal(1.5)),
     Row("sdk-1", "p50_ms", "median of one write at a time, ms", _at_most(0.85)),
+    Row("foreign", "p50_ms", "the same to a new path through another member's node, ms"),
     Row("idle", "percent", "idle node, % of a core", _at_most(0.333)),
     Row("stream-256", "rate", "streamed updates a second", _NO_SLOWER),
     Row("groups-256", "rate", "the same, signed in groups", _NO_SLOWER),
