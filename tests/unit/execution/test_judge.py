@@ -413,7 +413,7 @@ def test_an_error_while_reading_the_state_stops_the_node_and_is_never_a_receipt(
     """Whatever it is: another node, whose disk is sound, comes to another outcome."""
     whole = getattr(chain.state, method)
 
-    def broken(key: bytes) -> Any:
+    def broken(key: bytes, *_: int) -> Any:
         if method == "get" and not key.startswith(b"twin/"):
             return whole(key)
         raise failure

@@ -65,12 +65,12 @@ def simulate(
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
     settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
-    receipt = block_pb2.Receipt()
-    render_receipt(receipt, settled, visibility.reader)
     if settled.refusal and (value := _private_null(transaction, visibility)):
         detail = f"a private property lies at, above or below {value.change.rule_path}"
         code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
         settled.refusal = Refusal(0, code, value.operation, author, f"{detail} of {value.twin_id}")
+    receipt = block_pb2.Receipt()
+    render_receipt(receipt, settled, visibility.reader)
     twin_ids = sorted({update.twin_id for update in judge.updates})
     return pb.SimulateResponse(
         receipt=receipt,

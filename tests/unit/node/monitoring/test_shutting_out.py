@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -35,7 +36,8 @@ def running(folder: Path) -> ShuttingOut:
     records = NodeRecords(ME, CONSORTIUM.peers, 0, insecure=True, shut_out=read(folder))
     records.listen(lambda: drop_all_but(node, records))
     state: Any = {CONSORTIUM_KEY: CONSORTIUM.encode(), b"dead-member/gone": encode(3)}
-    return ShuttingOut(folder, MINE, records, node.replica, state)
+    chain: Any = SimpleNamespace(newest=state)
+    return ShuttingOut(folder, MINE, records, node.replica, chain)
 
 
 def drop_all_but(node: Led, records: NodeRecords) -> None:
