@@ -112,7 +112,7 @@ def test_a_node_is_found_and_stopped_when_the_clock_is_set(
     assert node.pid == pid
     node.ask_to_stop()
     assert node.end(time.monotonic() + 30) is False
-    assert not psutil.pid_exists(pid)
+    assert stand.running[0].poll() is not None  # not by its pid, which a zombie keeps
 
 
 @pytest.mark.parametrize("seconds", [(-1,), (0, -1)], ids=str)
