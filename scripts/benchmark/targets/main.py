@@ -40,11 +40,6 @@ def _probes(text: str) -> tuple[str, ...]:
 @click.option(
     "--scale", default=1.0, type=click.FloatRange(0.001, 2), help="Multiplies sizes and times."
 )
-@click.option(
-    "--together",
-    is_flag=True,
-    help="Run both at the same moment, for CPU times that meet the same speed of the machine.",
-)
 @click.option("--prepare", is_flag=True, help="Only compile the commit and build the ledgers.")
 @click.option("--json", "file", type=Path, metavar="FILE", help="Write results here as they come.")
 def main(against: str | None, only: tuple[str, ...], scale: float, **options: Any) -> None:
@@ -58,7 +53,7 @@ def main(against: str | None, only: tuple[str, ...], scale: float, **options: An
     try:
         for name in turns(only, options["rounds"], options["long_rounds"]):
             try:
-                _measure(name, sides, comparison, together=options["together"])
+                _measure(name, sides, comparison)
             except WorkerFailed as failure:  # the other probes are worth their time all the same
                 click.echo(f"{name}: {failure.message}", err=True)
                 failed.add(name)
@@ -80,12 +75,9 @@ def turns(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
     ]
 
 
-def _measure(name: str, sides: Sequence[Side], comparison: Comparison, *, together: bool) -> None:
+def _measure(name: str, sides: Sequence[Side], comparison: Comparison) -> None:
     started = time.monotonic()
-    if together:
-        figures = _ask_together([(side, ("probe", name, comparison.scale)) for side in sides])
-    else:
-        figures = {side.name: side.ask("probe", name, comparison.scale) for side in sides}
+    figures = {side.name: side.ask("probe", name, comparison.scale) for side in sides}
     comparison.rounds.setdefault(name, []).append(figures)
     heading = f"{name}, round {len(comparison.rounds[name])}: {time.monotonic() - started:.0f} s"
     click.echo("\n".join([heading, *comparison.lines([name])]), err=True)
@@ -96,12 +88,12 @@ def _build_ledgers(sides: Sequence[Side], names: Sequence[str], scale: Scale) ->
     ages = defaultdict[int, set[int]](set)
     for twins, age in (each for name in names for each in PROBES[name].cached):
         ages[scale.twins(twins)].add(scale.count(age))
-    _ask_together([(side, ("build", twins, *ages[twins])) for side in sides for twins in ages])
-    os.sync()
-
-
-def _ask_together(tasks: Sequence[tuple[Side, Sequence[object]]]) -> dict[str, Any]:
-    """Runs workers at the same moment, and returns each side's last answer."""
     with ExitStack() as stack:
-        workers = [(side, stack.enter_context(side.working(*words))) for side, words in tasks]
-        return {side.name: side.answer_of(worker) for side, worker in workers}
+        workers = [
+            (side, stack.enter_context(side.working("build", twins, *ages[twins])))
+            for side in sides
+            for twins in ages
+        ]
+        for side, worker in workers:
+            side.answer_of(worker)
+    os.sync()
