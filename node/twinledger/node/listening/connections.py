@@ -37,7 +37,13 @@ from urllib.parse import unquote
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
-from twinledger.node.listening.activity import FILES, GLANCE_EVERY_S, Activity
+from twinledger.node.listening.activity import (
+    FILES,
+    GLANCE_EVERY_S,
+    GLANCES_MAX,
+    Activity,
+    count_files,
+)
 from twinledger.node.listening.ban_list import Address, BanList, keep_out
 from twinledger.node.listening.channelz import certificates_of
 
@@ -258,6 +264,9 @@ class OpenConnections:
         self.took_s = 0.0
         """The CPU time of the last lookup."""
         self._connections: dict[tuple[int, int], Connection | None] = {}
+        self._files = 0
+        self._unlisted = 0
+        """The lookups since the files were listed, which takes a system call for each."""
 
     def look(self) -> list[Connection]:
         """Returns the open connections, oldest first.
@@ -266,10 +275,14 @@ class OpenConnections:
             OSError: no more files can be opened, and the lookup needs one.
         """
         began_s = time.thread_time()
-        now = dict.fromkeys(_open_sockets())
-        remaining = {key: connection for key, connection in self._connections.items() if key in now}
-        fresh = {key: self._read(*key) for key in now if key not in remaining}
-        self._connections = remaining | fresh
+        files, known = count_files(), self._connections
+        self._unlisted += 1
+        # With as many files and the same sockets, a new one must have replaced an ordinary file.
+        if files != self._files or self._unlisted >= GLANCES_MAX or not all(map(_is_open, known)):
+            now = dict.fromkeys(_open_sockets())
+            remaining = {key: connection for key, connection in known.items() if key in now}
+            fresh = {key: self._read(*key) for key in now if key not in remaining}
+            self._connections, self._files, self._unlisted = remaining | fresh, files, 0
         self.took_s = time.thread_time() - began_s
         return [each for each in self._connections.values() if each is not None]
 
@@ -348,6 +361,14 @@ def _duplicate(file: int) -> socket.socket | None:
         return sock
     sock.close()
     return None
+
+
+def _is_open(known: tuple[int, int]) -> bool:
+    file, inode = known
+    try:
+        return os.fstat(file).st_ino == inode
+    except OSError:
+        return False
 
 
 def _open_sockets() -> Iterable[tuple[int, int]]:
