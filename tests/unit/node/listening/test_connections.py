@@ -267,3 +267,20 @@ async def test_an_unauthenticated_flooder_is_disconnected_but_no_client_and_no_n
 def own_name(writer: asyncio.StreamWriter) -> str:
     """This end of a connection, as gRPC writes it at the other."""
     return "ipv4:{}:{}".format(*writer.get_extra_info("sockname"))
+
+
+def test_files_are_listed_again_when_one_connection_replaces_another(monkeypatch):
+    module, listed = "twinledger.node.listening.connections", list[int]()
+    monkeypatch.setattr(f"{module}.count_files", lambda: 7)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = listener.getsockname()
+        port = Port.at("clients", f"127.0.0.1:{address[1]}", most=80, address_percent=50)
+        lookup = OpenConnections([port])
+        for _ in range(2):
+            with socket.create_connection(address, 20), listener.accept()[0] as accepted:
+                (connection,) = lookup.look()
+                assert connection.inode == os.fstat(accepted.fileno()).st_ino
+                with monkeypatch.context() as patch:
+                    patch.setattr(f"{module}._open_sockets", lambda: listed.append(1) or [])
+                    assert lookup.look() == [connection]
+    assert listed == []
