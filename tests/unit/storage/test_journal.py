@@ -42,8 +42,8 @@ def content(journal: JournalReader) -> Blocks:
 
 
 def files(folder: Path, pattern: str = "*") -> list[Path]:
-    found = (folder / "journal").glob(pattern)
-    return sorted(found, key=lambda path: int(path.stem.partition("-")[0]))
+    paths = (folder / "journal").glob(pattern)
+    return sorted(paths, key=lambda path: int(path.stem.partition("-")[0]))
 
 
 @pytest.mark.parametrize("seed", range(5))
