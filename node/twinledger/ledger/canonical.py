@@ -440,14 +440,15 @@ class MapForm:
     def take_out(self, raw: bytes, position: int) -> tuple[Any, bytes]:
         """Returns the value at a position, and the map without that entry.
 
-        The entries after that position are not decoded.
+        The other entries are not decoded.
 
         Raises:
             LedgerError: MALFORMED.
         """
         reader = _Reader(raw)
         for earlier in range(position):
-            reader.field(self._prefixes[earlier], self._kinds[earlier])
+            reader.key(self._prefixes[earlier])
+            reader.offset = _end_of_value(raw, reader.offset)
         start = max(reader.offset, _HEADER_BYTES)  # the first prefix includes the header
         value = reader.field(self._prefixes[position], self._kinds[position])
         return value, self._shorter_header + raw[_HEADER_BYTES:start] + raw[reader.offset :]

@@ -19,4 +19,4 @@ def forge(journal: Path, height: int, key: bytes, change: Callable[[bytes], byte
     shutil.rmtree(journal)
     with closing(Journal(journal, min(blocks))) as forged:
         for each, records in blocks.items():
-            forged.append(each, records.items())
+            forged.append(each, records)

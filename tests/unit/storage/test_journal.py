@@ -31,7 +31,7 @@ def filled(folder: Path, heights: range = range(5, 25), seed: int = 0) -> Blocks
         for height in heights:
             keys = source.sample(KEYS, source.randrange(4))
             blocks[height] = {key: source.randbytes(source.randrange(60)) for key in keys}
-            journal.append(height, blocks[height].items())
+            journal.append(height, blocks[height])
     return blocks
 
 
@@ -64,7 +64,7 @@ def test_every_search_finds_what_a_dictionary_finds(tmp_path, seed):
 def test_a_key_of_one_block_is_found_in_any_segment(tmp_path):
     with opened(tmp_path, 0) as journal:
         for height in range(20):
-            journal.append(height, [(b"%d" % height, bytes([height]) * 100)])
+            journal.append(height, {b"%d" % height: bytes([height]) * 100})
         assert [journal.only_value(b"%d" % n, ALL) for n in (0, 1, 19, 20)] == [
             bytes(100),
             b"\1" * 100,
@@ -83,9 +83,9 @@ def test_a_journal_that_is_ahead_is_cut_back_and_goes_on(tmp_path, following):
 
 def test_a_file_cut_anywhere_keeps_all_blocks_up_to_the_chains_or_none(tmp_path, caplog):
     with opened(tmp_path, 0) as journal:
-        journal.append(0, [(b"a", b"0")])
+        journal.append(0, {b"a": b"0"})
         whole = journal.size_bytes
-        journal.append(1, [(b"a", b"1")])
+        journal.append(1, {b"a": b"1"})
     (file,) = files(tmp_path)
     stored = file.read_bytes()
     for length in range(len(stored)):
@@ -97,9 +97,9 @@ def test_a_file_cut_anywhere_keeps_all_blocks_up_to_the_chains_or_none(tmp_path,
 
 def test_zeros_at_the_end_of_a_file_count_as_a_cut(tmp_path):
     with opened(tmp_path, 0) as journal:
-        journal.append(0, [(b"a", b"0")])
+        journal.append(0, {b"a": b"0"})
         whole = journal.size_bytes
-        journal.append(1, [(b"a", b"1")])
+        journal.append(1, {b"a": b"1"})
     (file,) = files(tmp_path)
     stored = file.read_bytes()
     for length in (whole, whole + 10, len(stored) - 1):
@@ -123,7 +123,7 @@ def test_many_small_records_seal_a_segment_too(tmp_path, monkeypatch):
     monkeypatch.setattr("twinledger.storage.disk.journal.LINES_BYTES", 50)
     with opened(tmp_path, 0) as journal:
         for height in range(3):
-            journal.append(height, [(b"a", b""), (b"b", b"")])
+            journal.append(height, {b"a": b"", b"b": b""})
     assert len(files(tmp_path, "*.index")) == 2
 
 
@@ -133,7 +133,7 @@ def test_a_journal_that_is_behind_starts_anew_and_leaves_no_files(tmp_path):
     shorten(newest, newest.stat().st_size - 1)
     with opened(tmp_path, 25) as journal:
         assert (journal.heights, files(tmp_path)) == (range(25, 25), [])
-        journal.append(25, [(b"a", b"new")])
+        journal.append(25, {b"a": b"new"})
         assert content(journal) == {25: {b"a": b"new"}}
 
 
@@ -238,9 +238,9 @@ def test_a_block_is_appended_again_when_files_can_be_opened_again(tmp_path, monk
             with monkeypatch.context() as patch:
                 patch.setattr(os, "open", failing(errno.EMFILE))
                 with pytest.raises(OutOfFiles):
-                    journal.append(height, block.items())
-            journal.append(height, block.items())
-            journal.append(height, block.items())  # as when LevelDB runs out of files
+                    journal.append(height, block)
+            journal.append(height, block)
+            journal.append(height, block)  # as when LevelDB runs out of files
         assert content(journal) == blocks
 
 
@@ -249,7 +249,7 @@ def test_nothing_is_written_after_a_failed_write(tmp_path, monkeypatch):
         with monkeypatch.context() as patch:
             patch.setattr(os, "write", failing(errno.ENOSPC))
             with pytest.raises(StorageFailure):
-                journal.append(0, [])
+                journal.append(0, {})
         with pytest.raises(StorageFailure) as raised:
-            journal.append(0, [])
+            journal.append(0, {})
     assert raised.value.code == "DISK_FULL"

@@ -24,6 +24,8 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Final, NamedTuple, TypeAlias
 
+from librt.strings import BytesWriter
+
 from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -172,14 +174,14 @@ def rename_branches(page: Page, height: Callable[[int], int]) -> Page:
 
 def encode_page(page: Page) -> bytes:
     """Returns the stored form: 16 sizes, then the bytes that cannot be recomputed."""
-    sizes: list[int] = []
-    stored: list[bytes] = []
-    for subtree in page[WIDTH:]:
-        size = len(subtree)
-        sizes.append(size)
-        if size:
-            stored.append(subtree[32:] if size == LEAF_SIZE else subtree)
-    return bytes(sizes) + b"".join(stored)
+    out = BytesWriter()
+    for node in range(WIDTH, 2 * WIDTH):
+        out.append(len(page[node]))
+    for node in range(WIDTH, 2 * WIDTH):
+        subtree = page[node]
+        if len(subtree):
+            out.write(subtree[32:] if len(subtree) == LEAF_SIZE else subtree)
+    return out.getvalue()
 
 
 def decode_page(key: PageKey, raw: bytes) -> Page:

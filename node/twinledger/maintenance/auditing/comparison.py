@@ -60,7 +60,7 @@ def journal_differences(
     """Yields the findings for the block that was just replayed, where the journals have it."""
     height, (replaced, changed) = execution.header.height, journals
     if height in changed.heights:
-        parts = dict(numbered(encoded_parts(execution.writes)))
+        parts = numbered(encoded_parts(execution.writes))
         if changed.block(height) != parts:
             yield Finding(height, "chain", f"records changed by block {height}", _DIFFERS)
     if height in replaced.heights:

@@ -29,7 +29,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
-from concurrent.futures import Executor, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
 from typing import Final, Self, TypeAlias
@@ -450,19 +450,16 @@ class ConnectionWatch:
         with ThreadPoolExecutor(1, "connections") as thread, closing(self.activity):
             while True:
                 try:
-                    await self._pause(thread, connections.took_s, has_suspects=bool(suspects))
-                    previous = frozenset(self._known)
-                    current = await loop.run_in_executor(thread, connections.look)
+                    is_calm = await self._pause(connections.took_s, has_suspects=bool(suspects))
+                    gone, extra = await loop.run_in_executor(
+                        thread, self._inspect, connections, is_calm
+                    )
                 except OSError as error:
                     self._note_blind(error)
                     continue
-                self._blind = False
-                # Peers admitted during the lookup may not have been connected when it began.
-                for gone in previous - {each.peer for each in current}:
-                    del self._known[gone]
-                extra = await loop.run_in_executor(
-                    thread, connections.beside_calls, current, dict(self._known)
-                )
+                self._blind, current = False, list(extra)
+                for peer in gone:
+                    del self._known[peer]
                 flooding = self._floods.count(extra, time.monotonic())
                 # Act only the second time: calls may have arrived that are not admitted yet.
                 again = {each for each in flooding if each.address in suspects}
@@ -478,15 +475,29 @@ class ConnectionWatch:
                 if ended:
                     await loop.run_in_executor(thread, _end_all, ended)
 
-    async def _pause(self, thread: Executor, took_s: float, *, has_suspects: bool) -> None:
-        """Waits until the next check: a fixed time while there is trouble, else for activity."""
+    async def _pause(self, took_s: float, *, has_suspects: bool) -> bool:
+        """Waits a fixed time while there is trouble. Else returns True: activity is awaited."""
         least_s = _PAUSE_FOR_LOOK * took_s
         if has_suspects or self._kept_out or self._filter_failed or self._blind:
             await asyncio.sleep(max(least_s, _LOOK_SOON_S if has_suspects else GLANCE_EVERY_S))
-            return
+            return False
         if least_s > GLANCE_EVERY_S:
             await asyncio.sleep(least_s - GLANCE_EVERY_S)
-        await asyncio.get_running_loop().run_in_executor(thread, self.activity.wait)
+        return True
+
+    def _inspect(
+        self, connections: OpenConnections, awaits_activity: bool
+    ) -> tuple[set[str], dict[Connection, int]]:
+        """Returns the known peers that are gone, and the extra bytes of each open connection.
+
+        It runs in the thread, as one job, because a hand-over costs more than any of its steps.
+        """
+        if awaits_activity:
+            self.activity.wait()
+        # Peers admitted during the lookup may not have been connected when it began.
+        previous, current = set(self._known), connections.look()
+        extra = connections.beside_calls(current, self._known.copy())
+        return previous - {each.peer for each in current}, extra
 
     def _certificates(self, flooding: Iterable[Connection]) -> Mapping[str, bytes]:
         """Returns the certificates of flooding nodes. It is slow, so it skips barred addresses."""

@@ -22,17 +22,18 @@ class ParentState:
 
     Records, and the absence of records, enter the young generation when they are read or written.
     When that is full it becomes the old one, and what was not used since the last time is dropped.
+    A few tallies are kept too, because every block asks which rules its twins' owners accepted.
     """
 
     def __init__(self, chain: ChainReader, generation_bytes: int = GENERATION_BYTES) -> None:
         self.seen: Final = chain.seen
-        self.tally: Final = chain.tally
         self.tree_page: Final = chain.trees.tree_page
         self._chain = chain
         self._generation_bytes = generation_bytes
         self._young: dict[bytes, bytes | None] = {}
         self._old: dict[bytes, bytes | None] = {}
         self._young_bytes = 0
+        self._tallies: dict[bytes, int] = {}
 
     def get(self, key: bytes) -> bytes | None:
         """Returns the value at a key of the agreed state."""
@@ -43,8 +44,19 @@ class ParentState:
         self._count(len(key) + len(value or b"") + _ENTRY_BYTES)
         return value
 
-    def advance(self, writes: Mapping[bytes, bytes | None]) -> None:
-        """Takes the writes of a block, once they are stored."""
+    def tally(self, key: bytes) -> int:
+        """Returns the count at a key of the tallies."""
+        count = self._tallies.get(key)
+        if count is None:
+            if len(self._tallies) >= RECORDS_MAX:
+                self._tallies = {}
+            count = self._tallies[key] = self._chain.tally(key)
+        return count
+
+    def advance(self, writes: Mapping[bytes, bytes | None], tallies: Mapping[bytes, int]) -> None:
+        """Takes the writes and the counts of a block, once they are stored."""
+        for key in tallies.keys() & self._tallies.keys():
+            self._tallies[key] = tallies[key]
         for key, value in writes.items():
             young = self._young
             replaced = len(young[key] or b"") if key in young else -len(key) - _ENTRY_BYTES

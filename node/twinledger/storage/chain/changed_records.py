@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError
 
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.storage.disk.journal import SEGMENT_BYTES, JournalReader
-from twinledger.storage.disk.segment import Record
+from twinledger.storage.disk.segment import Records
 from twinledger.v1.mirror_service_pb2 import ChangedRecords
 
 KEPT_CHANGES_BYTES: Final = 256 << 20
@@ -44,18 +44,24 @@ def read_part(changed: JournalReader, height: int, number: int) -> ChangedRecord
         raise damaged(detail, REBUILD_CHAIN) from error
 
 
-def numbered(parts: Iterable[bytes]) -> list[Record]:
+def numbered(parts: Iterable[bytes]) -> Records:
     """Returns the journal's records for the parts of a block."""
-    return [(b"%d" % number, part) for number, part in enumerate(parts)]
+    return {b"%d" % number: part for number, part in enumerate(parts)}
 
 
 def encoded_parts(writes: Mapping[bytes, bytes | None]) -> Iterator[bytes]:
     """Yields at least one part."""
     part, size = ChangedRecords(), 0
+    add = part.records.add
     for key, value in writes.items():
         if size >= PART_BYTES:
             yield part.SerializeToString()
             part, size = ChangedRecords(), 0
-        part.records.add(key=key, value=value)
-        size += len(key) + len(value or b"")
+            add = part.records.add
+        record = add()  # faster than with arguments
+        record.key = key
+        size += len(key)
+        if value is not None:
+            record.value = value
+            size += len(value)
     yield part.SerializeToString()

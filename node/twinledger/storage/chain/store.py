@@ -62,7 +62,7 @@ from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View, folder_exists
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged
 from twinledger.storage.disk.journal import Journal
-from twinledger.storage.disk.segment import Record
+from twinledger.storage.disk.segment import Records
 from twinledger.storage.log.store import LogStore
 from twinledger.twins import state_kinds
 
@@ -338,11 +338,11 @@ class ChainStore(ChainReader):
         self._headers[height] = execution.header_bytes
         self._headers.pop(height - 2, None)
         self._pages.advance(execution.tree)
-        self.parent_state.advance(writes)
+        self.parent_state.advance(writes, execution.tallies)
         self._replaced.drop_before(oldest + 1)
         self._changed.drop_beyond(self._kept_changes_bytes)
 
-    def _changes(self, execution: Execution, oldest: int) -> tuple[list[Change], list[Record]]:
+    def _changes(self, execution: Execution, oldest: int) -> tuple[list[Change], Records]:
         """Returns the changes of a block to LevelDB, and the records that they replace."""
         height, tree = execution.header.height, execution.tree
         changes = changes_of(execution) + page_changes(tree.pages, tree.stale)
@@ -350,14 +350,14 @@ class ChainStore(ChainReader):
         changes.append((EXPIRY_KEY, encode_height(self._ids.latest_us)))
         for subtree, subtree_hash in append(self.trees, height, execution.header_bytes).items():
             changes.append((history_key(subtree), subtree_hash))
-        replaced = [(PAGE_PREFIX + key, encode_page(page)) for key, page in tree.stale.items()]
+        replaced = {PAGE_PREFIX + key: encode_page(page) for key, page in tree.stale.items()}
         indexed, stored = state_kinds.TABLE.indexed_prefixes, self.parent_state.get
         for key, value in execution.writes.items():
             previous = stored(key)
             if key.startswith(indexed):
                 changes += index_changes(key, previous, value)
             if previous is not None and previous != value:
-                replaced.append((STATE_PREFIX + key, previous))
+                replaced[STATE_PREFIX + key] = previous
         return changes, replaced
 
     def prune_receipts(self, oldest: int) -> None:

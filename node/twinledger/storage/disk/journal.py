@@ -28,7 +28,7 @@ from twinledger.storage.disk.failure import (
     as_storage_failure,
     os_failure,
 )
-from twinledger.storage.disk.segment import Record, Segment
+from twinledger.storage.disk.segment import Records, Segment
 from twinledger.storage.disk.segment_index import Entry, GrowingIndex, Query, SealedIndex, escaped
 
 SEGMENT_BYTES: Final = 8 << 20
@@ -155,7 +155,7 @@ class Journal(JournalReader):
         """Returns a reader whose blocks stay on the disk until the caller closes it."""
         return JournalReader(self._segments, self._indexes, check_read)
 
-    def append(self, height: int, records: Iterable[Record]) -> None:
+    def append(self, height: int, records: Records) -> None:
         """Adds the next block. Repeating the newest one has no effect.
 
         Raises:
@@ -164,16 +164,16 @@ class Journal(JournalReader):
         """
         if self._failure is not None:
             raise self._failure
-        if height in self.heights[-1:]:
+        if height != self._segments[-1].stop:
+            invariant(height in self.heights[-1:], "blocks are appended in order")
             return
-        invariant(height == self.heights.stop, "blocks are appended in order")
         try:
-            with as_storage_failure(f"write to the chain's folder '{self._folder.name}'"):
-                self._append(records)
+            self._append(records)
+        except OSError as error:
+            failure = os_failure(f"write to the chain's folder '{self._folder.name}'", error)
+            raise self._remembered(failure) from error
         except StorageFailure as failure:
-            if not isinstance(failure, OutOfFiles):
-                self._failure = failure
-            raise
+            raise self._remembered(failure) from failure.__cause__
 
     def drop_before(self, height: int) -> None:
         """Drops the sealed segments that have only earlier blocks.
@@ -183,7 +183,8 @@ class Journal(JournalReader):
         """
         while len(self._segments) > 1 and self._segments[0].stop <= height:
             self._drop_oldest()
-        self._delete_dropped()
+        if self._dropped:
+            self._delete_dropped()
 
     def drop_beyond(self, size_bytes: int) -> None:
         """Drops the oldest segments until the others fit a size.
@@ -195,7 +196,8 @@ class Journal(JournalReader):
             if len(self._segments) == 1:
                 self._begin_segment()
             self._drop_oldest()
-        self._delete_dropped()
+        if self._dropped:
+            self._delete_dropped()
 
     def close(self) -> None:
         """Closes the newest file. Closing twice is harmless."""
@@ -203,7 +205,13 @@ class Journal(JournalReader):
         if file is not None:
             os.close(file)
 
-    def _append(self, records: Iterable[Record]) -> None:
+    def _remembered(self, failure: StorageFailure) -> StorageFailure:
+        """Returns a failure, and remembers it if it forbids further writes."""
+        if not isinstance(failure, OutOfFiles):
+            self._failure = failure
+        return failure
+
+    def _append(self, records: Records) -> None:
         segment = self._segments[-1]
         is_full = segment.size_bytes >= max(1, self._segment_bytes)
         if segment.index is not None and (is_full or len(segment.index.lines) >= LINES_BYTES):
@@ -216,9 +224,9 @@ class Journal(JournalReader):
             return
         file = self._opened()
         frame, lines = segment.frame(records)
-        unwritten = memoryview(frame)
-        while unwritten:
-            unwritten = unwritten[os.write(file, unwritten) :]
+        written = 0
+        while written < len(frame):
+            written += os.write(file, frame[written:])
         segment.size_bytes += len(frame)
         segment.index.add(lines, segment.size_bytes)
         segment.stop += 1  # last, so that a reader who sees the block finds its lines

@@ -13,7 +13,7 @@ A full segment is synced, and then sealed by its index file `FIRST-LAST.index`.
 import mmap
 import os
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,11 +26,11 @@ from twinledger.storage.disk.segment_index import (
     GrowingIndex,
     SealedIndex,
     entries_of,
-    line_of,
+    lines_of,
 )
 
-Record = tuple[bytes, bytes]
-"""A key and its value."""
+Records = Mapping[bytes, bytes]
+"""The values of one block, by their keys."""
 
 _HEADER: Final = struct.Struct(">QIII")
 _CRC: Final = struct.Struct(">I")
@@ -66,16 +66,11 @@ class Segment:
         """The file that seals it."""
         return self.folder / f"{self.first}-{self.stop - 1}.index"
 
-    def frame(self, records: Iterable[Record]) -> tuple[bytes, bytes]:
+    def frame(self, records: Records) -> tuple[bytes, bytes]:
         """Returns the frame of the next block, and its lines."""
-        start = offset = self.size_bytes + _HEADER_BYTES
-        values, entries = list[bytes](), list[bytes]()
-        for key, value in records:
-            entries.append(line_of(key, offset, value))
-            values.append(value)
-            offset += len(value)
-        lines = b"".join(entries)
-        header = _HEADER.pack(self.stop, offset - start, len(lines), crc32(lines))
+        values = list(records.values())
+        lines = lines_of(records, values, self.size_bytes + _HEADER_BYTES)
+        header = _HEADER.pack(self.stop, sum(map(len, values)), len(lines), crc32(lines))
         return b"".join([header, _CRC.pack(crc32(header)), *values, lines]), lines
 
     def value(self, entry: Entry) -> bytes:

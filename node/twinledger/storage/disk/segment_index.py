@@ -12,9 +12,11 @@ file of a sealed segment has them sorted, and is searched by bisection. Numbers 
 
 import mmap
 import struct
+from binascii import hexlify
 from bisect import bisect_left
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
 from typing import Final, NamedTuple
 from zlib import crc32
 
@@ -53,9 +55,12 @@ def _unescaped(text: bytes) -> bytes:
     return text.replace(b"%0A", b"\n").replace(b"%09", b"\t").replace(b"%25", b"%")
 
 
-def line_of(key: bytes, offset: int, value: bytes) -> bytes:
-    """Returns the line of a record."""
-    return b"\n%b\t%08x%08x%08x" % (escaped(key), offset, len(value), crc32(value))
+def lines_of(keys: Iterable[bytes], values: Sequence[bytes], offset: int) -> bytes:
+    """Returns the lines of records whose values follow each other from an offset on."""
+    sizes = list(map(len, values))
+    addresses = map(_ADDRESS.pack, accumulate(sizes, initial=offset), sizes, map(crc32, values))
+    pairs = zip(map(escaped, keys), map(hexlify, addresses), strict=True)
+    return b"\n".join([b"", *map(b"\t".join, pairs)])
 
 
 def entries_of(lines: bytes) -> Iterator[Entry]:

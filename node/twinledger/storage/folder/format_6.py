@@ -36,7 +36,6 @@ from twinledger.storage.chain.store import CHANGED, REPLACED, open_database
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.storage.disk.journal import Journal
-from twinledger.storage.disk.segment import Record
 from twinledger.storage.folder.draft import Draft
 
 _STALE, _PAGE, _REPLACED, _CHANGED, _KEPT = b"g", b"n", b"o", b"w", b"x"
@@ -72,11 +71,11 @@ def _move_replaced(chain: Database, folder: Path, applied: int) -> None:
     with closing(Journal(folder, first)) as journal:
         for height in range(first, applied + 1):
             stale = decode_list(_stored(chain, _STALE + encode_height(height), height))
-            journal.append(height, [_replaced(chain, key, height) for key in stale])
+            journal.append(height, dict(_replaced(chain, key, height) for key in stale))
             chain.write([(key, None) for key in stale if key.startswith(_PAGE)], sync=False)
 
 
-def _replaced(chain: Database, key: bytes, height: int) -> Record:
+def _replaced(chain: Database, key: bytes, height: int) -> tuple[bytes, bytes]:
     value = _stored(chain, key, height)
     if key.startswith(_PAGE):
         return PAGE_PREFIX + key[1:], value
