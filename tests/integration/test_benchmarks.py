@@ -53,7 +53,7 @@ def test_a_probe_on_real_nodes_fills_its_rows(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     file = tmp_path / "targets.json"
     every_kind = "storage-aged,ageing,growth,reads,list,idle,stream-256"
-    only = endurance(full="reads", soak=every_kind).split(",")
+    only = endurance(full="reads,stream-256", soak=every_kind).split(",")
     arguments = ["--scale=0.001", "--rounds=1", f"--only={','.join(only)}", f"--json={file}"]
     outcome = CliRunner().invoke(main, ["targets", *arguments], catch_exceptions=False)
     assert outcome.exit_code == 0, outcome.output

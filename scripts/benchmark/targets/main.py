@@ -4,7 +4,7 @@ import os
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any, Final
 
@@ -51,7 +51,7 @@ def main(against: str | None, only: tuple[str, ...], scale: float, **options: An
     comparison = Comparison(f"{time.strftime('%Y-%m-%d')}, {machine()}, {FORM}", against, scale)
     failed = set()
     try:
-        for name in turns(only, options["rounds"], options["long_rounds"]):
+        for name in schedule(only, options["rounds"], options["long_rounds"]):
             try:
                 _measure(name, sides, comparison)
             except WorkerFailed as failure:  # the other probes are worth their time all the same
@@ -65,7 +65,7 @@ def main(against: str | None, only: tuple[str, ...], scale: float, **options: An
         raise click.ClickException(f"these failed: {', '.join(sorted(failed))}")
 
 
-def turns(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
+def schedule(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
     """Returns the probes in the order of their runs. The first round gives every row a figure."""
     return [
         name
@@ -76,10 +76,18 @@ def turns(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
 
 
 def _measure(name: str, sides: Sequence[Side], comparison: Comparison) -> None:
-    started = time.monotonic()
-    figures = {side.name: side.ask("probe", name, comparison.scale) for side in sides}
-    comparison.rounds.setdefault(name, []).append(figures)
-    heading = f"{name}, round {len(comparison.rounds[name])}: {time.monotonic() - started:.0f} s"
+    started, count = time.monotonic(), PROBES[name].turns
+    with ExitStack() as stack:
+        workers = [
+            (side, stack.enter_context(closing(side.turns(count, "probe", name, comparison.scale))))
+            for side in sides
+        ]
+        for _ in range(count):
+            figures = {side.name: next(answers) for side, answers in workers}
+            comparison.rounds.setdefault(name, []).append(figures)
+            workers.reverse()  # so that neither side is always the one after a pause
+    number = len(comparison.rounds[name]) // count
+    heading = f"{name}, round {number}: {time.monotonic() - started:.0f} s"
     click.echo("\n".join([heading, *comparison.lines([name])]), err=True)
 
 

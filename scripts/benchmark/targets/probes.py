@@ -23,12 +23,16 @@ from scripts.benchmark.parts import storage
 from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import ledger
+from scripts.benchmark.targets.turns import end_turn
 from twinledger.devnet.control import Devnet
 
 Named = dict[str, float]
 """A probe's figures, by name."""
 
 _SECONDS: Final = 3.0
+_TURN_SECONDS: Final = 1.0
+_TURNS: Final = 6
+"""Few, so that the ledger stays new."""
 _READ_SECONDS: Final = 2.0
 _WARM_UP_SECONDS: Final = 1.0
 _IDLE_SECONDS: Final = 10.0
@@ -71,11 +75,13 @@ class Probe:
         measure: Measures in an empty folder.
         cached: The twins and the updates of each cached ledger that it needs, unscaled.
         is_long: Whether it takes a minute or so, and therefore runs less often.
+        turns: How many times it gives figures: all but the last through `end_turn`.
     """
 
     measure: Callable[[Path, Scale], Named]
     cached: tuple[tuple[int, int], ...] = ()
     is_long: bool = False
+    turns: int = 1
 
 
 def _live(
@@ -113,12 +119,16 @@ def _storage(twins: int, age: int, uncounted: int, counted: int) -> Probe:
 
 
 async def _workload(name: str, in_flight: int, folder: Path, scale: Scale) -> Named:
-    kind, load = KINDS[name], Load(in_flight, scale.seconds(_SECONDS))
+    """Runs a workload in turns, and returns the figures of the last."""
+    kind, load = KINDS[name], Load(in_flight, scale.seconds(_TURN_SECONDS))
     async with ledger.consortium(folder) as nodes:
-        warm_up, servers = scale.seconds(_WARM_UP_SECONDS), nodes.servers
-        figures = await measure(
-            kind.on(nodes), load, warm_up, servers, updates_each=kind.updates_each
-        )
+        servers, workload = nodes.servers, kind.on(nodes)
+        run = partial(measure, workload, load, servers=servers, updates_each=kind.updates_each)
+        figures = await run(scale.seconds(_WARM_UP_SECONDS))
+        count = int(figures.rate / kind.updates_each * load.seconds) + in_flight
+        for _ in range(_TURNS - 1):
+            end_turn(_named(figures, servers), (servers.leader, *servers.followers))
+            figures = await run(0.0, count=count)
         return _named(figures, servers)
 
 
@@ -217,7 +227,7 @@ PROBES: Final = {
     "foreign": Probe(_live(_foreign)),
     "idle": Probe(_live(_idle), ((KEYS, 0),)),
     **{
-        f"{name}-{in_flight}": Probe(_live(partial(_workload, name, in_flight)))
+        f"{name}-{in_flight}": Probe(_live(partial(_workload, name, in_flight)), turns=_TURNS)
         for name, in_flight in _WORKLOADS
     },
 }

@@ -1,15 +1,15 @@
 """The targets, and the table that judges a comparison by them.
 
-Relative goals were set against release 1.0.0. A figure is the median of its rounds, and a ratio is
-the working tree's figure divided by the commit's. The range of the single rounds' ratios shows how
-far to trust it.
+Relative goals were set against release 1.0.0. A figure is the median of its runs. Each run of the
+working tree is divided by the commit's run beside it, which met the same speed of the machine. The
+table has the median of these ratios, and their quartiles show how far to trust it.
 """
 
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from statistics import median
+from statistics import median, quantiles
 from typing import Final
 
 from scripts.benchmark.targets.sides import TREE
@@ -115,7 +115,7 @@ class Comparison:
         circumstances: The day, the machine and the form of the code.
         against: The commit; None if the working tree was measured alone.
         scale: The factor for sizes and times.
-        rounds: For each probe and round, the figures of every side.
+        rounds: For each probe and each of its runs, the figures of every side.
     """
 
     circumstances: str
@@ -130,15 +130,16 @@ class Comparison:
             for side in (TREE, self.against or "")
         )
         figure = median(ours)
-        ratio = figure / median(theirs) if theirs and all(theirs) else None
         ratios = [our / their for our, their in zip(ours, theirs, strict=False) if their]
+        ratio = median(ratios) if ratios else None
+        quartiles = quantiles(ratios, method="inclusive")[::2] if len(ratios) > 1 else []
         return [
             row.probe,
             row.title,
             _number(median(theirs)) if theirs else "",
             _number(figure),
             "" if ratio is None else f"{ratio:.2f}",
-            f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else "",
+            " to ".join(f"{each:.2f}" for each in quartiles),
             str(row.goal or ""),
             row.goal.verdict(figure, ratio) if row.goal else "",
         ]
@@ -154,7 +155,7 @@ class Comparison:
         return "\n".join(
             [
                 f"{self.circumstances}.{scaled * (self.scale != 1)}\n",
-                f"| probe | measure | {commit} | {TREE} | ratio | rounds | goal | verdict |",
+                f"| probe | measure | {commit} | {TREE} | ratio | quartiles | goal | verdict |",
                 "|---|---|--:|--:|--:|--:|---|---|",
                 *self.lines(list(self.rounds)),
             ]

@@ -10,11 +10,11 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import IO, Any, Final, Self, cast
 
 import click
 
@@ -73,6 +73,7 @@ class Side:
             [sys.executable, "-m", module, *arguments],
             cwd=_REPOSITORY,
             env=environment,
+            stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             start_new_session=True,  # a second signal, from Ctrl-C, would interrupt its cleaning
         ) as process:
@@ -80,6 +81,7 @@ class Side:
                 yield process
             finally:
                 process.terminate()
+                cast("IO[bytes]", process.stdin).close()  # it may be waiting for its turn
                 process.wait()
 
     @contextmanager
@@ -91,10 +93,26 @@ class Side:
 
     def answer_of(self, process: "subprocess.Popen[bytes]") -> Any:
         """Waits for a worker, and returns its answer or raises WorkerFailed."""
-        output, _ = process.communicate()
-        if process.returncode:
+        output = cast("IO[bytes]", process.stdout).read()
+        if process.wait():
             raise WorkerFailed(f"the benchmark failed with {self.name}; see above")
         return json.loads(output)
+
+    def turns(self, count: int, *arguments: object) -> Generator[Any, None, None]:
+        """Runs a command of ``worker``, and yields the answer of each of its turns.
+
+        Raises:
+            WorkerFailed: it exited with an error.
+        """
+        with self.working(*arguments) as process:
+            requests, answers = cast("IO[bytes]", process.stdin), cast("IO[bytes]", process.stdout)
+            for _ in range(count - 1):
+                if not (answer := answers.readline()):
+                    break
+                yield json.loads(answer)
+                with suppress(BrokenPipeError):  # its exit code tells
+                    os.write(requests.fileno(), b"\n")
+            yield self.answer_of(process)
 
     def ask(self, *arguments: object) -> Any:
         """Runs a command of ``worker``, and returns its answer or raises WorkerFailed."""

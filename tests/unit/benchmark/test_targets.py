@@ -1,8 +1,12 @@
 """A commit is compared with the working tree: in turns, by medians, and with its own packages."""
 
 import json
+import os
 import shutil
 import subprocess
+import sys
+from contextlib import nullcontext
+from types import SimpleNamespace
 
 import click
 import pytest
@@ -10,10 +14,11 @@ from click.testing import CliRunner
 
 from scripts.benchmark.__main__ import main
 from scripts.benchmark.targets import sides
-from scripts.benchmark.targets.main import turns
+from scripts.benchmark.targets.main import schedule
 from scripts.benchmark.targets.probes import PROBES
 from scripts.benchmark.targets.rows import ROWS, Comparison, Goal, Row
 from scripts.benchmark.targets.sides import TREE, Side, WorkerFailed
+from scripts.benchmark.targets.turns import end_turn
 
 
 def comparison_of(theirs: list[float], ours: list[float]) -> Comparison:
@@ -32,9 +37,9 @@ def comparison_of(theirs: list[float], ours: list[float]) -> Comparison:
         (None, ["", ""]),
     ],
 )
-def test_a_row_is_judged_by_the_medians_of_its_rounds(goal, judged):
-    cells = comparison_of([10, 20, 90], [30, 40, 45]).cells(Row("probe", "x", "title", goal))
-    assert cells == ["probe", "title", "20", "40", "2.00", "0.50 to 3.00", *judged]
+def test_a_row_is_judged_by_the_median_of_the_ratios_of_adjacent_runs(goal, judged):
+    cells = comparison_of([10, 30, 90], [20, 90, 45]).cells(Row("probe", "x", "title", goal))
+    assert cells == ["probe", "title", "30", "45", "2.00", "1.25 to 2.50", *judged]
 
 
 def test_without_a_commit_only_goals_for_the_figure_itself_are_judged():
@@ -48,27 +53,48 @@ def test_every_probe_has_a_row_and_every_row_a_probe():
 
 
 def test_long_probes_run_in_the_first_rounds_only():
-    assert turns(["list", "idle"], 3, 2) == ["list", "idle", "list", "idle", "idle"]
+    assert schedule(["list", "idle"], 3, 2) == ["list", "idle", "list", "idle", "idle"]
 
 
 def test_sides_take_turns_and_a_failed_probe_loses_no_other(tmp_path, monkeypatch):
     asked, file = [], tmp_path / "targets.json"
 
-    def ask(side: Side, _command: str, name: str, _scale: float) -> dict[str, float]:
-        asked.append((name, side.name))
-        if name == "sdk-1":
-            raise WorkerFailed("no leader")
-        return {"rate": 300 if side.name == TREE else 100}
+    def turns(side: Side, count: int, _command: str, name: str, _scale: float):
+        for _ in range(count):
+            asked.append((name, side.name))
+            if name == "sdk-1":
+                raise WorkerFailed("no leader")
+            yield {"rate": 300 if side.name == TREE else 100}
 
     monkeypatch.setattr(Side, "of_commit", Side)
-    monkeypatch.setattr(Side, "ask", ask)
+    monkeypatch.setattr(Side, "turns", turns)
     arguments = ["--against=old", "--only=sdk", "--rounds=2", f"--json={file}"]
     outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
-    assert asked == [("sdk-1", "old"), ("sdk-256", "old"), ("sdk-256", TREE)] * 2
+    in_turns = [("sdk-256", side) for side in ("old", TREE, TREE, "old")] * 3
+    assert asked == [("sdk-1", "old"), *in_turns] * 2
     assert "| 100 | 300 | 3.00 | 3.00 to 3.00 | ≥ 0.95 times | met |" in outcome.stdout
     assert (outcome.exit_code, "these failed: sdk-1" in outcome.stderr) == (1, True)
     rounds = json.loads(file.read_bytes())["rounds"]
-    assert rounds == {"sdk-256": [{"old": {"rate": 100}, TREE: {"rate": 300}}] * 2}
+    assert rounds == {"sdk-256": [{"old": {"rate": 100}, TREE: {"rate": 300}}] * 12}
+
+
+@pytest.mark.parametrize("line", ["\n", ""])
+def test_nodes_are_stopped_between_two_turns_and_resumed_even_if_none_follows(
+    line, monkeypatch, capsys
+):
+    changes = []
+
+    def readline() -> str:
+        changes.append(os.WIFSTOPPED(os.waitpid(node.pid, os.WUNTRACED)[1]))
+        return line
+
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(readline=readline))
+    with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as node:
+        with nullcontext() if line else pytest.raises(click.Abort):
+            end_turn({"rate": 1}, [node.pid])
+        changes.append(os.WIFCONTINUED(os.waitpid(node.pid, os.WCONTINUED)[1]))
+        node.kill()
+    assert (changes, capsys.readouterr().out) == ([True, True], '{"rate": 1}\n')
 
 
 @pytest.fixture
