@@ -16,6 +16,7 @@ from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Code, Identity, Ledger, LedgerError, connect
 from twinledger.client.reading import light_client
+from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
@@ -112,11 +113,11 @@ async def test_a_list_returns_no_twin_that_a_node_invents_and_does_not_go_on_for
 ):
     def invent(method: str, answer: Any) -> Any:
         if method == "TwinService.ListTwins":
-            answer.twins[0].twin_id, answer.next_after_id = "pump-", next_id
+            answer.twins[0].twin_id, answer.next_after_id = next(first_ids), next_id
         return answer
 
     async with connected(proxy) as ledger:
-        proxy.lie, next_id = invent, ""
+        proxy.lie, next_id, first_ids = invent, "", iter(["pump-", "pump-.", "pump-"])
         assert [twin.id async for twin in ledger.twins.list(prefix="pump-")] == PUMPS[1:]
         next_id = "pump-9"
         with refused(Code.ANSWER_UNPROVEN, "pump-9, which is not a twin"):
@@ -135,6 +136,37 @@ async def test_the_invented_twins_of_an_overlong_page_are_not_read_one_by_one(pr
         proxy.lie, calls = flood, recorded(proxy)
         assert [twin.id async for twin in ledger.twins.list(prefix="pump-")] == ["pump-0"]
     assert calls == ["ListTwins", "Prove", "Prove"]
+
+
+@looped
+async def test_after_one_invented_twin_the_rest_of_a_list_is_proven_by_the_page(proxy: LyingNode):
+    invented = [f"pump-1.{number:04}" for number in range(PAGE_SIZE - len(PUMPS))]
+    pages = iter([[*PUMPS[:2], *invented, *PUMPS[2:]], [*invented[1:], *PUMPS[2:]]])
+
+    def flood(method: str, answer: Any) -> Any:
+        if method != "TwinService.ListTwins":
+            return answer
+        return type(answer)(twins=[{"twin_id": it} for it in next(pages)], height=answer.height)
+
+    async with connected(proxy) as ledger:
+        proxy.lie, calls = flood, recorded(proxy)
+        assert [twin.id async for twin in ledger.twins.list(prefix="pump-")] == PUMPS
+    assert len(calls) < 5 * READ_AHEAD
+
+
+@looped
+async def test_a_read_that_waits_for_the_head_of_another_keeps_its_own_timeout(
+    proxy: LyingNode, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
+    async with connected(proxy) as ledger:
+        proxy.refuse = lambda *_: Refusal("OVERLOADED")
+        patient = asyncio.create_task(ledger.twins.get("pump-0", timeout_seconds=600))
+        hasty = asyncio.create_task(ledger.twins.get("pump-1", timeout_seconds=0.01))
+        with refused(Code.CONNECTION_LOST, "no node sent a certified head in time"):
+            await hasty
+        proxy.refuse = lambda *_: None
+        assert (await patient).id == "pump-0"
 
 
 @pytest.mark.parametrize(

@@ -415,8 +415,8 @@ class Twins:
     ) -> AsyncGenerator[Twin, None]:
         """Yields twins in the order of their ids, each as `get` returns it.
 
-        Twins are read as needed, each at its own height and at the cost of one `get`; `summaries`
-        is much cheaper. Each twin is proven, but the completeness of the list is not.
+        Twins are read as needed, several in a call, and each at its own height; `summaries` is
+        cheaper. Each twin is proven, but the completeness of the list is not.
 
         With `subtypes`, `model` may be a short name, and includes its subtypes and later versions.
         Without, a warning names those that the list leaves out.

@@ -9,8 +9,10 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final, TypeVar, cast
 
+from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
@@ -300,8 +302,10 @@ class LightClient:
             await asyncio.sleep(0)
         # A call that waited for another uses the head fetched meanwhile, however slowly. A lock
         # would wake the calls one after the other, too late for them to share their next call.
+        deadline = Deadline(self.session.seconds(timeout_seconds))
         while self._advancing is not None and not self._suffices(required_height, since):
-            await self._advancing.wait()
+            await _wait_for_head(self._advancing, deadline)
+            timeout_seconds = deadline.remaining
         if self._suffices(required_height, since):
             return None
         ended = self._advancing = asyncio.Event()
@@ -402,6 +406,15 @@ class LightClient:
             self._unsaved = b""
 
 
+async def _wait_for_head(fetched: asyncio.Event, deadline: Deadline) -> None:
+    """Waits until another call has ended its attempts at a head, or raises CONNECTION_LOST."""
+    try:
+        async with asyncio.timeout(deadline.remaining):
+            await fetched.wait()
+    except TimeoutError:
+        raise LedgerError(Code.CONNECTION_LOST, "no node sent a certified head in time") from None
+
+
 async def _check_in_thread(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
     """Runs a check in a thread, so that verifying signatures does not block other calls."""
     try:
@@ -415,12 +428,20 @@ def _blaming(node: RemoteNode, error: LedgerError) -> LedgerError:
     return LedgerError(error.code, detail)
 
 
-async def _verified(node: RemoteNode, raw: bytes, question: Question, *under: Any) -> VerifiedClaim:
+async def _verified(
+    node: RemoteNode,
+    raw: bytes,
+    question: Question,
+    trust: TrustState,
+    certificate: bytes,
+    at_head: bool,
+) -> VerifiedClaim:
     """Verifies a node's claim; that of a small twin costs less than handing it to a thread."""
+    verify = partial(_verify_claim, raw, question, trust, certificate, at_head)
     if question.kind != "twin" or len(raw) > _SMALL_CLAIM_BYTES:
-        return await _check_in_thread(node, _verify_claim, raw, question, *under)
+        return await _check_in_thread(node, verify)
     try:
-        return _verify_claim(raw, question, *under)
+        return verify()
     except LedgerError as error:
         raise _blaming(node, error) from error
 

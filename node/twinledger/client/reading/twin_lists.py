@@ -60,6 +60,15 @@ class Listing:
                 warn(_left_out(name, await model_parents(PlainReads(self._session))))
         elif name and len(members := family(name, await model_parents(self._reads))) > 1:
             self._family, self._request.model = members, ""
+        async with aclosing(self.after(self._request.after_id, as_hints=as_hints)) as twins:
+            async for twin in twins:
+                yield twin
+
+    async def after(
+        self, twin_id: str, *, as_hints: bool = False
+    ) -> AsyncGenerator[TwinSummary, None]:
+        """Yields as `summaries` does, but the twins after an id, once that has begun."""
+        self._request.after_id = twin_id
         async with aclosing(self._reads.summaries(self._request, as_hints=as_hints)) as twins:
             async for twin in twins:
                 if not self._family or twin.model in self._family:
@@ -67,27 +76,47 @@ class Listing:
 
 
 async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin, None]:
-    """Yields the twins of a list in its order, with their properties and relationships."""
-    reading = deque[asyncio.Task[Twin | None]]()
-    try:
-        async with aclosing(listing.summaries(as_hints=True)) as summaries:
-            async for summary in summaries:
-                reading.append(asyncio.create_task(_if_listed(reads, summary.id, listing)))
-                if len(reading) == READ_AHEAD and (twin := await reading.popleft()):
-                    yield twin
-        while reading:
-            if twin := await reading.popleft():
+    """Yields the twins of a list in its order, with their properties and relationships.
+
+    Pages are not proven until one names a twin that is not there: a node may have invented it, and
+    each such id costs several calls.
+    """
+    async with aclosing(_read_ahead(reads, listing.summaries(as_hints=True))) as hinted:
+        async for twin_id, twin in hinted:
+            if twin is None:
+                rest = listing.after(twin_id)
+                break
+            if listing.matches(twin):
                 yield twin
+        else:
+            return
+    async with aclosing(_read_ahead(reads, rest)) as proven:
+        async for _, twin in proven:
+            if twin is not None and listing.matches(twin):
+                yield twin
+
+
+async def _read_ahead(
+    reads: Reads, summaries: AsyncGenerator[TwinSummary, None]
+) -> AsyncGenerator[tuple[str, Twin | None], None]:
+    """Yields each id with its twin; with None if that is not found, or has been hidden since."""
+
+    async def read(twin_id: str) -> tuple[str, Twin | None]:
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            return twin_id, await reads.twin(twin_id, None)
+        return twin_id, None
+
+    reading = deque[asyncio.Task[tuple[str, Twin | None]]]()
+    try:
+        async with aclosing(summaries):
+            async for summary in summaries:
+                reading.append(asyncio.create_task(read(summary.id)))
+                if len(reading) == READ_AHEAD:
+                    yield await reading.popleft()
+        while reading:
+            yield await reading.popleft()
     finally:
         await cancel_and_wait(*reading)
-
-
-async def _if_listed(reads: Reads, twin_id: str, listing: Listing) -> Twin | None:
-    """Returns a twin, or None if it was hidden or stopped matching since its page was read."""
-    with suppress_codes(Code.TWIN_NOT_FOUND):
-        if listing.matches(twin := await reads.twin(twin_id, None)):
-            return twin
-    return None
 
 
 def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:

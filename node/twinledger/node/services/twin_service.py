@@ -100,9 +100,9 @@ class TwinService:
     async def get_twins(self, request: pb.GetTwinsRequest, caller: Caller) -> bytes:
         """Returns several twins from one snapshot, without waiting for any height."""
         allowed = caller.take_shared(len(request.requests))
-        return await self.readers.run(caller.sender, self._twins, request, allowed, caller)
+        return await self.readers.run(caller.sender, self._shared, request, allowed, caller)
 
-    def _twins(self, request: pb.GetTwinsRequest, allowed: int, caller: Caller) -> bytes:
+    def _shared(self, request: pb.GetTwinsRequest, allowed: int, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
             visibility, height = visibility_of(caller, state), state.applied_height or 0
             answers = read_each(
