@@ -29,6 +29,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
@@ -268,8 +269,8 @@ class OpenConnections:
         self._unlisted = 0
         """The lookups since the files were listed, which takes a system call for each."""
 
-    def look(self) -> list[Connection]:
-        """Returns the open connections, oldest first.
+    def look(self, expected: AbstractSet[str] = frozenset()) -> list[Connection]:
+        """Returns the open connections, oldest first. Those of `expected` peers are never missed.
 
         Raises:
             OSError: no more files can be opened, and the lookup needs one.
@@ -278,7 +279,12 @@ class OpenConnections:
         files, known = count_files(), self._connections
         self._unlisted += 1
         # With as many files and the same sockets, a new one must have replaced an ordinary file.
-        if files != self._files or self._unlisted >= GLANCES_MAX or not all(map(_is_open, known)):
+        if (
+            files != self._files
+            or self._unlisted >= GLANCES_MAX
+            or not expected <= {each.peer for each in known.values() if each is not None}
+            or not all(map(_is_open, known))
+        ):
             now = dict.fromkeys(_open_sockets())
             remaining = {key: connection for key, connection in known.items() if key in now}
             fresh = {key: self._read(*key) for key in now if key not in remaining}
@@ -495,7 +501,8 @@ class ConnectionWatch:
         if awaits_activity:
             self.activity.wait()
         # Peers admitted during the lookup may not have been connected when it began.
-        previous, current = set(self._known), connections.look()
+        previous = set(self._known)
+        current = connections.look(previous)
         extra = connections.beside_calls(current, self._known.copy())
         return previous - {each.peer for each in current}, extra
 

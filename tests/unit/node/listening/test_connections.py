@@ -284,3 +284,18 @@ def test_files_are_listed_again_when_one_connection_replaces_another(monkeypatch
                     patch.setattr(f"{module}._open_sockets", lambda: listed.append(1) or [])
                     assert lookup.look() == [connection]
     assert listed == []
+
+
+def test_an_admitted_connection_that_replaced_an_ordinary_file_is_not_forgotten(monkeypatch):
+    monkeypatch.setattr("twinledger.node.listening.connections.count_files", lambda: 7)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = listener.getsockname()
+        ports = [Port.at("clients", f"127.0.0.1:{address[1]}", most=80, address_percent=50)]
+        watch, lookup = ConnectionWatch(ports, bytes.hex), OpenConnections(ports)
+        assert lookup.look() == []
+        with socket.create_connection(address, 20) as client, listener.accept()[0]:
+            peer = "ipv4:{}:{}".format(*client.getsockname())
+            watch.expect_bytes(peer, 1000)
+            gone, extra = watch._inspect(lookup, False)
+            assert (gone, [each.peer for each in extra]) == (set(), [peer])
+        assert watch._inspect(lookup, False) == ({peer}, {})
