@@ -137,6 +137,20 @@ def test_a_journal_that_is_behind_starts_anew_and_leaves_no_files(tmp_path):
         assert content(journal) == {25: {b"a": b"new"}}
 
 
+@pytest.mark.parametrize("lost", [None, *range(0, 4096, 512)])
+def test_a_journal_that_lost_a_sector_within_its_newest_file_starts_anew(tmp_path, lost):
+    block = {b"zeros": bytes(600), **{b"%d" % number: b"x" * 60 for number in range(12)}}
+    with closing(Journal(tmp_path / "journal", 0)) as journal:
+        for height in range(3):
+            journal.append(height, block)
+    if lost is not None:
+        with files(tmp_path)[0].open("r+b") as file:
+            file.seek(lost)
+            file.write(bytes(512))
+    with opened(tmp_path, 3) as journal:
+        assert content(journal) == (dict.fromkeys(range(3), block) if lost is None else {})
+
+
 @pytest.mark.parametrize("pattern", ["*.data", "*.index"])
 def test_a_missing_file_shortens_the_journal_and_leaves_no_gap(tmp_path, pattern):
     blocks = filled(tmp_path)

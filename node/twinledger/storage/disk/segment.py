@@ -35,6 +35,7 @@ Records = Mapping[bytes, bytes]
 _HEADER: Final = struct.Struct(">QIII")
 _CRC: Final = struct.Struct(">I")
 _HEADER_BYTES: Final = _HEADER.size + _CRC.size
+_EMPTY_SECTOR: Final = bytes(512)
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -122,12 +123,16 @@ class Segment:
         segment = cls(folder, first, first, index=(index := GrowingIndex()))
         with _reading(segment.path):
             content = segment.path.read_bytes()
-        written = len(content.rstrip(b"\0"))  # some file systems leave zeros after a power cut
+        # A power cut can leave zeros at the end, or in place of pages that were not written yet.
+        written = len(content.rstrip(b"\0"))
+        may_be_torn = written < len(content) or _EMPTY_SECTOR in content
         while segment.stop < stop and segment.size_bytes < written:
             try:
                 lines, size = segment._lines_at(content, segment.size_bytes, segment.stop)
+                for each in entries_of(lines) if may_be_torn else ():
+                    segment._checked(each, content[each.offset : each.offset + each.size])
             except DataDamaged:
-                if written == len(content):
+                if not may_be_torn:
                     raise
                 break
             if not size:
