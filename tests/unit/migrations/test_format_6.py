@@ -18,6 +18,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import EXPIRY_KEY, encode_height, header_key
+from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.folder import format_6
 from twinledger.storage.folder.data_folder import DataFolder
 
@@ -65,6 +66,19 @@ def test_its_records_proofs_and_changes_equal_those_of_a_new_chain(data, tmp_pat
 def test_it_is_audited_without_being_migrated(data):
     assert audit_folder(data).sound
     assert "format 5" in (data / "folder").read_text()
+
+
+def test_it_does_not_begin_without_room_for_a_second_chain(data, monkeypatch):
+    size = sum(each.stat().st_size for each in (data / "chain").iterdir())
+    monkeypatch.setattr(format_6, "free_bytes", lambda _: size - 1)
+    with DataFolder.open(data) as folder:
+        with pytest.raises(StorageFailure, match=r"needs \d+ MiB of free space") as failure:
+            folder.open_stores()
+        assert (failure.value.code, list(data.glob("format-*"))) == ("DISK_FULL", [])
+        assert "format 5" in (data / "folder").read_text()
+        monkeypatch.setattr(format_6, "free_bytes", lambda _: size)
+        folder.open_stores().close()
+    assert "format 6" in (data / "folder").read_text()
 
 
 def test_a_chain_with_a_hole_is_rebuilt(data):

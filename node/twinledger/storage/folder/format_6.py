@@ -10,6 +10,7 @@ Stale pages and replaced values move to the journal `replaced`, the changed reco
 and the pages of the newest trees to keys without a height.
 """
 
+import logging
 import struct
 from collections.abc import Iterator
 from contextlib import closing
@@ -34,17 +35,21 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.chain.store import CHANGED, REPLACED, open_database
 from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
+from twinledger.storage.disk.failure import REBUILD_CHAIN, StorageFailure, damaged
 from twinledger.storage.disk.journal import Journal
+from twinledger.storage.disk.room import free_bytes
 from twinledger.storage.folder.draft import Draft
 
 _STALE, _PAGE, _REPLACED, _CHANGED, _KEPT = b"g", b"n", b"o", b"w", b"x"
 _HEIGHT_BYTES: Final = 8
 _BATCH_RECORDS: Final = 4_096
 
+logger = logging.getLogger(__name__)
+
 
 def move_short_lived_records(draft: Draft, progress: Progress) -> None:
     """Migrates the chain, unless it is missing or has a hole: then the node rebuilds it."""
+    _require_room(draft.original / "chain")
     path = draft.edit("chain")
     if not paths.exists(path):
         return
@@ -53,9 +58,12 @@ def move_short_lived_records(draft: Draft, progress: Progress) -> None:
         if record is None or first_missing_height(chain, decode_height(record)) is not None:
             return
         applied = decode_height(record)
+        logger.info("migration step 1 of 3: moving the records of recent blocks")
         _move_replaced(chain, path / REPLACED, applied)
         _move_changed(chain, path / CHANGED, applied)
+        logger.info("migration step 2 of 3: moving the pages of the trees")
         _move_pages(chain, applied, progress)
+        logger.info("migration step 3 of 3: freeing their space")
         for prefix in (_STALE, _REPLACED, _CHANGED, _KEPT):
             keys = (key for key, _ in chain.scan(prefix, after_prefix(prefix)))
             while batch := list(islice(keys, _BATCH_RECORDS)):
@@ -63,6 +71,19 @@ def move_short_lived_records(draft: Draft, progress: Progress) -> None:
         for first, last in ((_STALE, _STALE), (_PAGE, _REPLACED), (_CHANGED, _KEPT)):
             chain.reclaim(first, after_prefix(last))
         chain.write([], sync=True)  # raises if a compaction has failed
+
+
+def _require_room(chain: Path) -> None:
+    """Refuses to begin without room for a second chain: each restart would fill the disk again."""
+    if not paths.is_dir(chain):
+        return
+    needed, free = sum(each.stat().st_size for each in chain.iterdir()), free_bytes(chain)
+    if free < needed:
+        raise StorageFailure(
+            f"Migrating the data folder needs {(needed >> 20) + 1:,} MiB of free space, and the "
+            f"disk has {free >> 20:,}. Release 1.0.0 still opens the folder.",
+            full=True,
+        )
 
 
 def _move_replaced(chain: Database, folder: Path, applied: int) -> None:
