@@ -1,4 +1,4 @@
-"""Runs each probe for the commit and then for the working tree, round after round."""
+"""Runs each probe for the commit and for the working tree, round after round."""
 
 import os
 import time
@@ -77,16 +77,16 @@ def schedule(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
 
 def _measure(name: str, sides: Sequence[Side], comparison: Comparison) -> None:
     started, count = time.monotonic(), PROBES[name].turns
+    number, runs = len(comparison.rounds.get(name, ())) // count + 1, []
     with ExitStack() as stack:
         workers = [
             (side, stack.enter_context(closing(side.turns(count, "probe", name, comparison.scale))))
-            for side in sides
+            for side in (sides if number % 2 else sides[::-1])
         ]
         for _ in range(count):
-            figures = {side.name: next(answers) for side, answers in workers}
-            comparison.rounds.setdefault(name, []).append(figures)
+            runs.append({side.name: next(answers) for side, answers in workers})
             workers.reverse()  # so that neither side is always the one after a pause
-    number = len(comparison.rounds[name]) // count
+    comparison.rounds.setdefault(name, []).extend(runs)
     heading = f"{name}, round {number}: {time.monotonic() - started:.0f} s"
     click.echo("\n".join([heading, *comparison.lines([name])]), err=True)
 

@@ -1,15 +1,15 @@
 """The targets, and the table that judges a comparison by them.
 
-Relative goals were set against release 1.0.0. A figure is the median of its runs. Each run of the
-working tree is divided by the commit's run beside it, which met the same speed of the machine. The
-table has the median of these ratios, and their quartiles show how far to trust it.
+Relative goals were set against release 1.0.0. A figure is the mean of its runs, because a median
+would hide what only some of them pay for, such as a compaction. A ratio is the working tree's
+figure divided by the commit's. The quartiles are those of the ratios of adjacent runs.
 """
 
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from statistics import median, quantiles
+from statistics import mean, quantiles
 from typing import Final
 
 from scripts.benchmark.targets.sides import TREE
@@ -55,10 +55,10 @@ _NO_SLOWER: Final = Goal(0.95)
 
 ROWS: Final = (
     Row("storage-aged", "leveldb_us", "LevelDB's CPU for an update at 300,000, µs", _at_most(0.35)),
-    Row("storage-aged", "storage_us", "the same with our Python, µs"),
+    Row("storage-aged", "storage_us", "the same with our Python, µs", _at_most(0.35)),
     Row("storage-aged", "written_kb", "KB written for it", Goal(14, True, is_relative=False)),
     Row("storage-large", "leveldb_us", "LevelDB's CPU at 100,000 twins, µs", _at_most(0.7)),
-    Row("storage-large", "storage_us", "the same with our Python, µs"),
+    Row("storage-large", "storage_us", "the same with our Python, µs", _at_most(0.7)),
     Row("storage-large", "written_kb", "KB written for it"),
     Row("stream-256", "leader_us", "leader's CPU for a streamed update, µs", _at_most(0.9)),
     Row("stream-256", "nodes_us", "all nodes' CPU for a million updates, s"),
@@ -129,14 +129,15 @@ class Comparison:
             [each[side][row.figure] for each in self.rounds[row.probe] if side in each]
             for side in (TREE, self.against or "")
         )
-        figure = median(ours)
+        summary = max if row.figure.endswith("_mb") else mean
+        figure = summary(ours)
         ratios = [our / their for our, their in zip(ours, theirs, strict=False) if their]
-        ratio = median(ratios) if ratios else None
+        ratio = figure / summary(theirs) if ratios else None
         quartiles = quantiles(ratios, method="inclusive")[::2] if len(ratios) > 1 else []
         return [
             row.probe,
             row.title,
-            _number(median(theirs)) if theirs else "",
+            _number(summary(theirs)) if theirs else "",
             _number(figure),
             "" if ratio is None else f"{ratio:.2f}",
             " to ".join(f"{each:.2f}" for each in quartiles),

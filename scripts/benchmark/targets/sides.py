@@ -13,12 +13,14 @@ import tempfile
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import IO, Any, Final, Self, cast
 
 import click
 
 from scripts.benchmark.machine import cache_folder, cores_are_compiled
+from scripts.benchmark.targets.turns import kill_stopped
 
 TREE: Final = "working tree"
 _REPOSITORY: Final = Path(__file__).resolve().parents[3]
@@ -104,15 +106,19 @@ class Side:
         Raises:
             WorkerFailed: it exited with an error.
         """
-        with self.working(*arguments) as process:
-            requests, answers = cast("IO[bytes]", process.stdin), cast("IO[bytes]", process.stdout)
-            for _ in range(count - 1):
-                if not (answer := answers.readline()):
-                    break
-                yield json.loads(answer)
-                with suppress(BrokenPipeError):  # its exit code tells
-                    os.write(requests.fileno(), b"\n")
-            yield self.answer_of(process)
+        stopped = list[int]()
+        try:
+            with self.working(*arguments) as process:
+                answers = cast("IO[bytes]", process.stdout)
+                for answer in islice(answers, count - 1):
+                    figures, stopped = json.loads(answer)
+                    yield figures
+                    with suppress(BrokenPipeError):  # its exit code tells
+                        os.write(cast("IO[bytes]", process.stdin).fileno(), b"\n")
+                yield self.answer_of(process)
+        finally:
+            if stopped and process.returncode < 0:  # it was killed, and could not end its nodes
+                kill_stopped(stopped)
 
     def ask(self, *arguments: object) -> Any:
         """Runs a command of ``worker``, and returns its answer or raises WorkerFailed."""

@@ -1,4 +1,4 @@
-"""A commit is compared with the working tree: in turns, by medians, and with its own packages."""
+"""A commit is compared with the working tree: in turns, by means, and with its own packages."""
 
 import json
 import os
@@ -37,9 +37,9 @@ def comparison_of(theirs: list[float], ours: list[float]) -> Comparison:
         (None, ["", ""]),
     ],
 )
-def test_a_row_is_judged_by_the_median_of_the_ratios_of_adjacent_runs(goal, judged):
-    cells = comparison_of([10, 30, 90], [20, 90, 45]).cells(Row("probe", "x", "title", goal))
-    assert cells == ["probe", "title", "30", "45", "2.00", "1.25 to 2.50", *judged]
+def test_a_row_is_judged_by_the_means_of_its_runs(goal, judged):
+    cells = comparison_of([10, 20, 60], [30, 20, 130]).cells(Row("probe", "x", "title", goal))
+    assert cells == ["probe", "title", "30", "60", "2.00", "1.58 to 2.58", *judged]
 
 
 def test_without_a_commit_only_goals_for_the_figure_itself_are_judged():
@@ -71,7 +71,8 @@ def test_sides_take_turns_and_a_failed_probe_loses_no_other(tmp_path, monkeypatc
     arguments = ["--against=old", "--only=sdk", "--rounds=2", f"--json={file}"]
     outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
     in_turns = [("sdk-256", side) for side in ("old", TREE, TREE, "old")] * 3
-    assert asked == [("sdk-1", "old"), *in_turns] * 2
+    swapped = [("sdk-256", side) for side in (TREE, "old", "old", TREE)] * 3
+    assert asked == [("sdk-1", "old"), *in_turns, ("sdk-1", "old"), *swapped]
     assert "| 100 | 300 | 3.00 | 3.00 to 3.00 | ≥ 0.95 times | met |" in outcome.stdout
     assert (outcome.exit_code, "these failed: sdk-1" in outcome.stderr) == (1, True)
     rounds = json.loads(file.read_bytes())["rounds"]
@@ -94,7 +95,8 @@ def test_nodes_are_stopped_between_two_turns_and_resumed_even_if_none_follows(
             end_turn({"rate": 1}, [node.pid])
         changes.append(os.WIFCONTINUED(os.waitpid(node.pid, os.WCONTINUED)[1]))
         node.kill()
-    assert (changes, capsys.readouterr().out) == ([True, True], '{"rate": 1}\n')
+    assert changes == [True, True]
+    assert json.loads(capsys.readouterr().out) == [{"rate": 1}, [node.pid]]
 
 
 @pytest.fixture
