@@ -462,8 +462,14 @@ def twin_content(twin_id: str, leaves: Iterable[tuple[bytes, bytes]]) -> dict[st
     """
     content: dict[str, list[Any]] = {kind.plural: [] for kind in TABLE.leaf_kinds}
     for key, raw in leaves:
-        kind, record = twin_leaf_kind(key, Code.DATA_DAMAGED), decode_leaf(raw)
-        if type(record) is not dict or record.keys() | {"salt"} != set(kind.form.keys):
-            raise LedgerError(Code.DATA_DAMAGED, f"the record of a {kind.name}")
-        content[kind.plural].append(kind.read(twin_id, key.decode("ascii"), record))
+        plural, item = read_leaf(twin_id, key, raw)
+        content[plural].append(item)
     return content
+
+
+def read_leaf(twin_id: str, key: bytes, raw: bytes) -> tuple[str, object]:
+    """Returns the `plural` of a leaf's kind and what reads show of it, as `twin_content` does."""
+    kind, record = twin_leaf_kind(key, Code.DATA_DAMAGED), decode_leaf(raw)
+    if type(record) is not dict or record.keys() | {"salt"} != set(kind.form.keys):
+        raise LedgerError(Code.DATA_DAMAGED, f"the record of a {kind.name}")
+    return kind.plural, kind.read(twin_id, key.decode("ascii"), record)

@@ -18,7 +18,7 @@ from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
-from twinledger.twins.state_kinds import twin_content
+from twinledger.twins.state_kinds import read_leaf
 from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import (
     block_pb2,
@@ -131,23 +131,29 @@ def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twi
     One leaf at a time, within the limits of the read: a byte of a record can be an item of a list,
     so the leaves that a read may scan can take minutes and gigabytes to render.
     """
-    message = summary_message(twin)
-    for leaf in leaves:
+    message, origins = summary_message(twin), dict[Origin, twin_service_pb2.Origin]()
+    for key, raw in leaves:
         check_read(0)
-        for field, items in twin_content(twin.twin_id, [leaf]).items():
-            for item in items:
-                getattr(message, field).append(_LEAF_MESSAGES[field](item))
+        field, item = read_leaf(twin.twin_id, key, raw)
+        if isinstance(item, Property):
+            _add_property(message, item, origins)
+        else:
+            getattr(message, field).append(_LEAF_MESSAGES[field](item))
     message.commands.sort(key=lambda each: each.number)
     return message
 
 
-def _property_message(item: Property) -> twin_service_pb2.Property:
-    return twin_service_pb2.Property(
-        path=item.path,
-        section=_SECTIONS[item.section],
-        value=to_wire(item.value),
-        origin=origin_message(item.origin),
-    )
+def _add_property(
+    twin: twin_service_pb2.Twin, item: Property, origins: dict[Origin, twin_service_pb2.Origin]
+) -> None:
+    """Renders a property in place. Those of one write share the message of their origin."""
+    origin = origins.get(item.origin)
+    if origin is None:
+        origin = origins[item.origin] = origin_message(item.origin)
+    message = twin.properties.add()
+    message.path, message.section = item.path, _SECTIONS[item.section]
+    message.value.CopyFrom(to_wire(item.value))
+    message.origin.CopyFrom(origin)
 
 
 def _relationship_message(item: Relationship) -> twin_service_pb2.Relationship:
@@ -198,7 +204,6 @@ def content_message(content: Content) -> twin_service_pb2.ContentRecord:
 
 
 _LEAF_MESSAGES: Final[dict[str, Callable[[Any], object]]] = {
-    "properties": _property_message,
     "relationships": _relationship_message,
     "series": _series_message,
     "commands": _command_message,
