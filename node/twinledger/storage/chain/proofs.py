@@ -23,7 +23,7 @@ from twinledger.twins.state_kinds import (
     twin_leaves,
 )
 from twinledger.twins.tree import TwinLeaf, prove_leaf
-from twinledger.twins.tree_proof import verify_leaf, verify_leaves
+from twinledger.twins.tree_proof import property_root, verify_leaf, verify_leaves
 
 
 class ProvenValue(NamedTuple):
@@ -95,11 +95,16 @@ class ChainProofs:
         if proven.value is None:
             return ProvenTwin(proven, ())
         # The record has the root of its leaves. If it is unchanged, no older values are needed.
-        newest = self._chain.applied_height or 0
-        is_unchanged = height < newest and proven.value == self._chain.get(twin_key(twin_id))
+        chain = self._chain
+        is_unchanged = height == chain.applied_height or proven.value == chain.get(
+            twin_key(twin_id)
+        )
         with _failure_is_damage(_leaves_mismatch(twin_id, height)):
-            leaves = self._leaves(twin_id, newest if is_unchanged else height)
-            verify_leaves(TwinRecord.decode(twin_id, proven.value).property_root, leaves)
+            expected = TwinRecord.decode(twin_id, proven.value).property_root
+            leaves = _leaves(chain, twin_id) if is_unchanged else ()
+            if property_root(leaves) != expected:  # also if a block has been stored meanwhile
+                leaves = _leaves(PastLeaves(chain, height), twin_id)
+                verify_leaves(expected, leaves)
         return ProvenTwin(proven, leaves)
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
@@ -123,9 +128,6 @@ class ChainProofs:
             leaf = twin_leaf(key, self._chain.trees.value_at(record_key, height) or b"")
             verify_leaf(tree.hash, leaf, proof)
         return ProvenLeaf(twin, leaf, proof)
-
-    def _leaves(self, twin_id: TwinId, height: int) -> tuple[TwinLeaf, ...]:
-        return tuple(sorted(twin_leaves(PastLeaves(self._chain, height).scan, twin_id).values()))
 
     def history_root(self, size: int) -> bytes:
         """Returns the root of the history tree of a size.
@@ -163,6 +165,10 @@ class ChainProofs:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, f"size {second} of {self.size}")
         if not 0 <= first <= second:
             raise LedgerError(Code.BAD_REQUEST, f"no tree of size {second} holds {first} leaves")
+
+
+def _leaves(state: ChainReader | PastLeaves, twin_id: TwinId) -> tuple[TwinLeaf, ...]:
+    return tuple(sorted(twin_leaves(state.scan, twin_id).values()))
 
 
 def _leaves_mismatch(twin_id: TwinId, height: int) -> str:
