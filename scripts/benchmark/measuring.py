@@ -93,7 +93,7 @@ async def measure(
         count: The most requests; by default as many as the load has time for.
         profile: The start of the names of the files for profiles, if they are wanted.
     """
-    rate = load.rate or await _warm_up(workload, load, warm_up_seconds) * _SUPPLY_MARGIN
+    rate = load.rate or await warm_up(workload, load, warm_up_seconds) * _SUPPLY_MARGIN
     count = count or int(rate * load.seconds) + load.in_flight
     drive = workload(count)
     await _settle(servers)
@@ -124,7 +124,7 @@ async def measure(
     )
 
 
-async def _warm_up(workload: Workload, load: Load, seconds: float) -> float:
+async def warm_up(workload: Workload, load: Load, seconds: float) -> float:
     """Runs ever larger rounds for about so long, and returns the best one's requests a second."""
     count, rate = max(load.in_flight, 8), 0.0
     while True:

@@ -14,7 +14,7 @@ from pathlib import Path
 from statistics import mean
 from typing import Final
 
-from scripts.benchmark import ledgers
+from scripts.benchmark import ledgers, measuring
 from scripts.benchmark.cluster import reads
 from scripts.benchmark.load import KEYS, Load
 from scripts.benchmark.machine import cpu_seconds, memory_mb
@@ -120,15 +120,18 @@ def _storage(twins: int, age: int, uncounted: int, counted: int) -> Probe:
 
 async def _workload(name: str, in_flight: int, folder: Path, scale: Scale) -> Named:
     """Runs a workload in turns, and returns the figures of the last."""
-    kind, load = KINDS[name], Load(in_flight, scale.seconds(_TURN_SECONDS))
+    kind, load = KINDS[name], Load(in_flight, _LONGEST_SECONDS)
     async with ledger.consortium(folder) as nodes:
         servers, workload = nodes.servers, kind.on(nodes)
-        run = partial(measure, workload, load, servers=servers, updates_each=kind.updates_each)
-        figures = await run(scale.seconds(_WARM_UP_SECONDS))
-        count = int(figures.rate / kind.updates_each * load.seconds) + in_flight
+        rate = await measuring.warm_up(workload, load, scale.seconds(_WARM_UP_SECONDS))
+        count = int(rate * scale.seconds(_TURN_SECONDS)) + in_flight
+        run = partial(
+            measure, workload, load, 0.0, servers, updates_each=kind.updates_each, count=count
+        )
+        figures = await run()
         for _ in range(_TURNS - 1):
             end_turn(_named(figures, servers), (servers.leader, *servers.followers))
-            figures = await run(0.0, count=count)
+            figures = await run()
         return _named(figures, servers)
 
 
