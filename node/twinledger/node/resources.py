@@ -23,7 +23,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView
 from twinledger.ledger.wire import optional
 from twinledger.node.calls.readers import check_read
-from twinledger.node.configuration import Configuration
+from twinledger.node.configuration import Configuration, StorageSection
 from twinledger.node.keys_in_use import HeldTransports
 from twinledger.node.monitoring import shutting_out
 from twinledger.node.peers.node_records import NodeRecords
@@ -82,11 +82,7 @@ class Resources:
                 Code.WRONG_CHAIN, f"the profile is for chain {peer_profile.chain_id.hex()}"
             )
         ask_once = AskOnce(ask_passphrase)
-        stores = folder.open_stores(
-            kept_heights=configuration.storage.kept_heights,
-            kept_changes_bytes=configuration.storage.kept_changes_mib << 20,
-            check_read=check_read,
-        )
+        stores = _open_stores(folder, configuration.storage)
         try:
             if stores.chain.applied_height is None:
                 stores.chain.apply(genesis_block(genesis))
@@ -175,6 +171,14 @@ def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:
             f"the data folder belongs to {folder.node_id}, not to {configuration.node.id}",
         )
     return Genesis.parse(raw)
+
+
+def _open_stores(folder: DataFolder, settings: StorageSection) -> Stores:
+    return folder.open_stores(
+        kept_heights=settings.kept_heights,
+        kept_changes_bytes=settings.kept_changes_mib << 20,
+        check_read=check_read,
+    )
 
 
 def _consortium(stores: Stores) -> Consortium:
