@@ -141,12 +141,13 @@ async def test_the_invented_twins_of_an_overlong_page_are_not_read_one_by_one(pr
 @looped
 async def test_after_one_invented_twin_the_rest_of_a_list_is_proven_by_the_page(proxy: LyingNode):
     invented = [f"pump-1.{number:04}" for number in range(PAGE_SIZE - len(PUMPS))]
-    pages = iter([[*PUMPS[:2], *invented, *PUMPS[2:]], [*invented[1:], *PUMPS[2:]]])
+    lies = iter([invented, invented[1:]])
 
     def flood(method: str, answer: Any) -> Any:
         if method != "TwinService.ListTwins":
             return answer
-        return type(answer)(twins=[{"twin_id": it} for it in next(pages)], height=answer.height)
+        ids = sorted([*(each.twin_id for each in answer.twins), *next(lies)])
+        return type(answer)(twins=[{"twin_id": each} for each in ids], height=answer.height)
 
     async with connected(proxy) as ledger:
         proxy.lie, calls = flood, recorded(proxy)
@@ -155,18 +156,34 @@ async def test_after_one_invented_twin_the_rest_of_a_list_is_proven_by_the_page(
 
 
 @looped
-async def test_a_read_that_waits_for_the_head_of_another_keeps_its_own_timeout(
+async def test_reads_that_wait_for_a_head_share_its_failure_unless_they_need_less(
     proxy: LyingNode, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
     async with connected(proxy) as ledger:
         proxy.refuse = lambda *_: Refusal("OVERLOADED")
-        patient = asyncio.create_task(ledger.twins.get("pump-0", timeout_seconds=600))
-        hasty = asyncio.create_task(ledger.twins.get("pump-1", timeout_seconds=0.01))
-        with refused(Code.CONNECTION_LOST, "no node sent a certified head in time"):
-            await hasty
+        reads = [ledger.twins.get("pump-0", timeout_seconds=each) for each in (0.3, 1e-6, 1e-6)]
+        first, *others = await asyncio.gather(*reads, return_exceptions=True)
+        assert isinstance(first, LedgerError)
+        assert all(each is first for each in others)
+
+        light, timeouts = ledger.twins._reads._light, list[float]()
+        fetch_newest = light._fetch_newest
+
+        async def noting(previous, min_height, seconds, *rest):
+            timeouts.append(seconds)
+            await asyncio.sleep(0)
+            if min_height:
+                raise LedgerError(Code.HEIGHT_NOT_REACHED)
+            return await fetch_newest(previous, min_height, 60, *rest)
+
+        monkeypatch.setattr(light, "_fetch_newest", noting)
         proxy.refuse = lambda *_: None
-        assert (await patient).id == "pump-0"
+        ahead = [light.fresh(10_000, seconds) for seconds in (1, 600)]
+        *_, twin = await asyncio.gather(
+            *ahead, ledger.twins.get("pump-0", timeout_seconds=50), return_exceptions=True
+        )
+        assert (twin.id, timeouts[0], timeouts[1] < 600, timeouts[2]) == ("pump-0", 1, True, 50)
 
 
 @pytest.mark.parametrize(
@@ -228,3 +245,11 @@ def test_a_shared_call_leaves_out_what_must_wait_or_is_large_and_has_at_most_100
     with pytest.raises(grpc.RpcError) as error:
         call(many(requests=[one()] * 101), timeout=60)
     assert code_of(error.value) == "BAD_REQUEST"
+
+
+@looped
+async def test_each_property_of_a_plain_read_has_the_origin_that_its_proof_shows(proxy: LyingNode):
+    async with connected(proxy) as proving, connected(proxy, verify=False) as trusting_node:
+        proven, plain = [await each.twins.get("pump-2") for each in (proving, trusting_node)]
+    assert plain.properties == proven.properties
+    assert len({each.origin.height for each in plain.properties}) == 2

@@ -8,11 +8,12 @@ the fault and the node, and the client moves to another node.
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, TypeVar, cast
 
 from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
@@ -50,6 +51,15 @@ _SAVE_SECONDS: Final = 5.0
 _SMALL_CLAIM_BYTES: Final = 8 << 10
 
 Checked = TypeVar("Checked")
+
+
+@dataclass(slots=True)
+class _Fetch:
+    """One call's attempts at a newer head, and their failure if it may pass by itself."""
+
+    required_height: int
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
+    failure: LedgerError | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +124,7 @@ class LightClient:
         self._unsaved: bytes = b""
         self._saved_at = -_SAVE_SECONDS
         self._fetched_at = -FRESH_SECONDS
-        self._advancing: asyncio.Event | None = None
+        self._advancing: _Fetch | None = None
         self._has_notified = False
         self.trust: TrustState | None = None
         self._certificate: bytes = b""
@@ -303,12 +313,16 @@ class LightClient:
         # A call that waited for another uses the head fetched meanwhile, however slowly. A lock
         # would wake the calls one after the other, too late for them to share their next call.
         deadline = Deadline(self.session.seconds(timeout_seconds))
-        while self._advancing is not None and not self._suffices(required_height, since):
-            await _wait_for_head(self._advancing, deadline)
-            timeout_seconds = deadline.remaining
+        while (other := self._advancing) and not self._suffices(required_height, since):
+            await other.ended.wait()
+            # Its failure counts for this call too, or in an outage all timeouts would add up.
+            if other.failure is not None and other.required_height <= required_height:
+                timeout_seconds = deadline.remaining
+                if not timeout_seconds:
+                    raise other.failure
         if self._suffices(required_height, since):
             return None
-        ended = self._advancing = asyncio.Event()
+        fetch = self._advancing = _Fetch(required_height)
         try:
             previous, fetched_at = self.trust, time.monotonic()
             head = await self._fetch_newest(
@@ -316,10 +330,13 @@ class LightClient:
             )
             await self._adopt(head, previous)
             self._fetched_at = fetched_at
-            return head.verified_claim
+        except LedgerError as error:
+            fetch.failure = error if error.code in RETRYABLE else None
+            raise
         finally:
             self._advancing = None
-            ended.set()
+            fetch.ended.set()
+        return head.verified_claim
 
     async def _fetch_newest(
         self,
@@ -404,15 +421,6 @@ class LightClient:
         self._saved_at = time.monotonic()
         if self._unsaved is raw:
             self._unsaved = b""
-
-
-async def _wait_for_head(fetched: asyncio.Event, deadline: Deadline) -> None:
-    """Waits until another call has ended its attempts at a head, or raises CONNECTION_LOST."""
-    try:
-        async with asyncio.timeout(deadline.remaining):
-            await fetched.wait()
-    except TimeoutError:
-        raise LedgerError(Code.CONNECTION_LOST, "no node sent a certified head in time") from None
 
 
 async def _check_in_thread(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
