@@ -151,6 +151,15 @@ def test_a_journal_that_lost_a_sector_within_its_newest_file_starts_anew(tmp_pat
         assert content(journal) == (dict.fromkeys(range(3), block) if lost is None else {})
 
 
+def test_zeros_in_one_block_do_not_excuse_a_changed_bit_in_another(tmp_path):
+    with closing(Journal(tmp_path / "journal", 0)) as journal:
+        for height, value in enumerate((bytes(2000), b"x" * 2000, b"y" * 2000)):
+            journal.append(height, {b"a": value})
+    flip_bit(files(tmp_path)[0], 5000)
+    with refused(Code.DATA_DAMAGED), opened(tmp_path, 3) as journal:
+        journal.check()
+
+
 @pytest.mark.parametrize("pattern", ["*.data", "*.index"])
 def test_a_missing_file_shortens_the_journal_and_leaves_no_gap(tmp_path, pattern):
     blocks = filled(tmp_path)

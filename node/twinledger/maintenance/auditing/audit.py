@@ -33,7 +33,7 @@ from twinledger.storage.chain.records import (
     decode_height,
     receipts_key,
 )
-from twinledger.storage.chain.store import KEPT_HEIGHTS, open_journals
+from twinledger.storage.chain.store import CHANGED, KEPT_HEIGHTS, REPLACED, open_journals
 from twinledger.storage.disk.database import Database, View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy
 from twinledger.storage.folder.copy import held, work_folder
@@ -219,12 +219,20 @@ class _Audit:
     def _watch_journals(self, replay: Replay, applied: int) -> None:
         """Has the chain's journals compared with each block as the replay stores it."""
         try:
+            filled = {each.parent.name for each in (self.folder / "chain").glob("*/*.data")}
             journals = open_journals(self.folder / "chain", applied)
             for journal in journals:
                 journal.check()
         except LedgerError as error:
             self._report_damage(None, "chain", "its recent records", error)
             return
+
+        for name, journal in zip((REPLACED, CHANGED), journals, strict=True):
+            if not journal.heights and name in filled:
+                self.notes.append(
+                    f"chain/{name} has lost data, as in a power cut. The node will start it anew; "
+                    "no block is lost. If there was no power cut, check the disk."
+                )
 
         def compare(execution: Execution) -> None:
             for finding in journal_differences(replay, execution, journals):

@@ -35,7 +35,8 @@ Records = Mapping[bytes, bytes]
 _HEADER: Final = struct.Struct(">QIII")
 _CRC: Final = struct.Struct(">I")
 _HEADER_BYTES: Final = _HEADER.size + _CRC.size
-_EMPTY_SECTOR: Final = bytes(512)
+_SECTOR_BYTES: Final = 512
+_EMPTY_SECTOR: Final = bytes(_SECTOR_BYTES)
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -125,14 +126,14 @@ class Segment:
             content = segment.path.read_bytes()
         # A power cut can leave zeros at the end, or in place of pages that were not written yet.
         written = len(content.rstrip(b"\0"))
-        may_be_torn = written < len(content) or _EMPTY_SECTOR in content
         while segment.stop < stop and segment.size_bytes < written:
+            may_be_torn = _touches_empty_sector(content, segment.size_bytes)
             try:
                 lines, size = segment._lines_at(content, segment.size_bytes, segment.stop)
                 for each in entries_of(lines) if may_be_torn else ():
                     segment._checked(each, content[each.offset : each.offset + each.size])
             except DataDamaged:
-                if not may_be_torn:
+                if written == len(content) and not may_be_torn:
                     raise
                 break
             if not size:
@@ -170,6 +171,15 @@ class Segment:
                 return os.pread(descriptor, size, offset)
             finally:
                 os.close(descriptor)
+
+
+def _touches_empty_sector(content: bytes, start: int) -> bool:
+    """Returns whether a sector of a frame holds only zeros; of its header, if that is damaged."""
+    end, header = start + _HEADER_BYTES, content[start : start + _HEADER.size]
+    if content[start + _HEADER.size : end] == _CRC.pack(crc32(header)):
+        end += sum(_HEADER.unpack(header)[1:3])
+    sectors = range(start - start % _SECTOR_BYTES, min(end, len(content)), _SECTOR_BYTES)
+    return any(content.startswith(_EMPTY_SECTOR, each) for each in sectors)
 
 
 @contextmanager

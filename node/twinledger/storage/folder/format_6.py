@@ -49,7 +49,6 @@ logger = logging.getLogger(__name__)
 
 def move_short_lived_records(draft: Draft, progress: Progress) -> None:
     """Migrates the chain, unless it is missing or has a hole: then the node rebuilds it."""
-    _require_room(draft.original / "chain")
     path = draft.edit("chain")
     if not paths.exists(path):
         return
@@ -58,6 +57,7 @@ def move_short_lived_records(draft: Draft, progress: Progress) -> None:
         if record is None or first_missing_height(chain, decode_height(record)) is not None:
             return
         applied = decode_height(record)
+        _require_room(draft.original)
         logger.info("migration step 1 of 3: moving the records of recent blocks")
         _move_replaced(chain, path / REPLACED, applied)
         _move_changed(chain, path / CHANGED, applied)
@@ -73,15 +73,13 @@ def move_short_lived_records(draft: Draft, progress: Progress) -> None:
         chain.write([], sync=True)  # raises if a compaction has failed
 
 
-def _require_room(chain: Path) -> None:
+def _require_room(folder: Path) -> None:
     """Refuses to begin without room for a second chain: each restart would fill the disk again."""
-    if not paths.is_dir(chain):
-        return
-    needed, free = sum(each.stat().st_size for each in chain.iterdir()), free_bytes(chain)
-    if free < needed:
+    needed = sum(each.stat().st_size for each in (folder / "chain").iterdir())
+    if (free := free_bytes(folder)) < needed:
         raise StorageFailure(
-            f"Migrating the data folder needs {(needed >> 20) + 1:,} MiB of free space, and the "
-            f"disk has {free >> 20:,}. Release 1.0.0 still opens the folder.",
+            f"Migrating {folder} needs {(needed >> 20) + 1:,} MiB of free space, and its disk has "
+            f"{free >> 20:,}. Nothing was changed.",
             full=True,
         )
 

@@ -73,6 +73,16 @@ def test_a_flipped_bit_in_a_journal_is_found(folder: Path, journal: str, offset:
     assert f"{journal}/{file.name}" in first_finding(audit_folder(folder)).problem
 
 
+def test_a_journal_that_lost_a_sector_is_noted_although_nothing_depends_on_it(folder: Path) -> None:
+    (file,) = (folder / "chain/changed").iterdir()
+    with file.open("r+b") as opened:
+        opened.seek(4096)
+        opened.write(bytes(512))
+    report = audit_folder(folder)
+    lost = [note.split()[0] for note in report.notes if "has lost data" in note]
+    assert (report.sound, lost) == (True, ["chain/changed"])
+
+
 def test_a_latest_expiry_that_would_let_a_duplicate_pass_is_found(folder: Path) -> None:
     edit(folder, "chain", EXPIRY_KEY, lambda _: encode_height(5))
     assert first_finding(audit_folder(folder)).record.startswith("latest expiry")

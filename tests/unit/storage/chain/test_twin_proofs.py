@@ -273,3 +273,20 @@ def test_a_damaged_page_is_named_by_its_twin(ledger: Ledger) -> None:
     edited(ledger, removed(PAGE))
     with refused(Code.DATA_DAMAGED, "Twin a's page '' of height 1 is missing"):
         ledger.commit([update("a", set_("x", 2))])
+
+
+def test_a_block_that_is_stored_during_a_proof_is_not_taken_for_damage(
+    ledger: Ledger, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ledger.commit([create("a", set_("x", 1))])
+    store, expected = ledger.stored.store, ledger.proofs().twin(TwinId("a"), 1)
+
+    def overtaken(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        if store.applied_height == 1:
+            monkeypatch.undo()
+            ledger.commit([update("a", set_("x", 2), set_("z", 3))])
+        return store.scan(prefix)
+
+    monkeypatch.setattr(store, "scan", overtaken)
+    assert ledger.proofs().twin(TwinId("a"), 1) == expected
+    assert store.applied_height == 2
