@@ -118,8 +118,9 @@ def called(layout: Layout, number: int, opened: grpc.Channel) -> grpc.Channel:
 def test_a_node_answers_the_standard_health_and_reflection_services(devnet):
     with channel_to(devnet.layout, 0) as opened:
         health = health_pb2_grpc.HealthStub(opened)
-        answer = health.Check(health_pb2.HealthCheckRequest(), timeout=60)
-        assert answer.status == health_pb2.HealthCheckResponse.SERVING
+        watch = health.Watch(health_pb2.HealthCheckRequest(), timeout=60)
+        assert any(each.status == health_pb2.HealthCheckResponse.SERVING for each in watch)
+        watch.cancel()
         request = reflection_pb2.ServerReflectionRequest(list_services="")
         stub = reflection_pb2_grpc.ServerReflectionStub(called(devnet.layout, 0, opened))
         (response,) = stub.ServerReflectionInfo(iter([request]), timeout=60)

@@ -13,6 +13,7 @@ from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from grpc_reflection.v1alpha.reflection_pb2_grpc import ServerReflectionStub
 
 from tests.support.cli.commands import invoke, refusal
+from tests.support.ledger.wire import create
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile
 from twinledger.ledger.read_token import METADATA_KEY, MIRROR_METHOD, make_token
@@ -34,6 +35,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
 def test_health_is_not_serving_while_the_node_refuses_writes_and_ends_when_it_stops(tmp_path: Path):
     free = [1 << 40]
     with SingleNode(tmp_path, free=lambda _: free[0]) as node:
+        assert node.outcome(node.transaction(create("pump-1")))  # it leads, and has caught up
         health = HealthStub(node.bare_channel)
         watch = health.Watch(HealthCheckRequest(), timeout=30)
 

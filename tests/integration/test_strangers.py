@@ -329,8 +329,9 @@ def call_peer(peer: SingleNode, method: MethodDescriptor, kind: str) -> str:
 def test_health_answers_anyone(world: World):
     world.node.take_writes()
     health = health_pb2_grpc.HealthStub(world.node.bare_channel)
-    answer = health.Check(health_pb2.HealthCheckRequest(), timeout=60)
-    assert answer.status == health_pb2.HealthCheckResponse.SERVING
+    watch = health.Watch(health_pb2.HealthCheckRequest(), timeout=60)
+    assert any(each.status == health_pb2.HealthCheckResponse.SERVING for each in watch)
+    watch.cancel()
 
 
 def test_only_the_call_for_the_chain_id_is_open_to_callers_that_do_not_know_it(world: World):

@@ -1,5 +1,5 @@
 # Alert rules for a twinledger mirror and its node. See ../monitoring.md.
-# They expect the scrape job to be called twinledger.
+# They expect the mirror's scrape job to be called twinledger, and the node's own twinledger-node.
 groups:
   - name: twinledger-mirror
     rules:
@@ -41,11 +41,11 @@ groups:
   - name: twinledger-node
     rules:
       - alert: TwinledgerNodeDown
-        expr: twinledger_node_up == 0
+        expr: twinledger_node_up == 0 or up{job="twinledger-node"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The node does not answer its mirror.
+          summary: The node does not answer.
       - alert: TwinledgerNoLeader
         expr: twinledger_node_has_leader == 0
         for: 1m
@@ -98,3 +98,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The TLS certificate of {{ $labels.node }} expires within two weeks. See docs/operations/rotate.md."
+      - alert: TwinledgerBackupOld
+        expr: time() - twinledger_node_backup_timestamp_seconds > 2 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The node has sent no whole backup for two days. See docs/operations/backup.md.
+      - alert: TwinledgerProposalExpires
+        expr: twinledger_node_proposal_expiry_timestamp_seconds - time() < 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: An open proposal expires within two days. See docs/operations/governance.md.

@@ -3,19 +3,18 @@
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
+from http import HTTPStatus
 from typing import Final
 
 from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors.outbox import Outbox
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.metrics.plain_http import Answer, listening_socket, serve
 
-_REQUEST_SECONDS: Final = 5.0
-_REQUEST_BYTES_MAX: Final = 8192
-_CONNECTIONS_MAX: Final = 8
 _PREFIX: Final = "twinledger_outbox_"
 _GAUGES: Final = {
     "waiting": "Readings on disk that are not on the ledger yet.",
@@ -51,32 +50,19 @@ class _Metrics(Collector):
 async def serving_metrics(
     host: str, port: int, outbox: Outbox, further: Callable[[], Iterable[Metric]]
 ) -> AsyncIterator[None]:
-    """Answers every HTTP request with the metrics of an outbox, and `further` ones.
-
-    Prometheus' own server would read them from other threads, one for each connection.
+    """Answers for every path with the metrics of an outbox, and `further` ones.
 
     Raises:
         LedgerError: CONFIG_INVALID if it cannot listen there.
     """
-    metrics, connections = _Metrics(outbox, further), set[asyncio.StreamWriter]()
+    metrics = _Metrics(outbox, further)
 
-    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        connections.add(writer)
-        with suppress(OSError, EOFError, asyncio.LimitOverrunError):  # TimeoutError is an OSError
-            if len(connections) <= _CONNECTIONS_MAX:
-                await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), _REQUEST_SECONDS)
-                head = f"HTTP/1.0 200 OK\r\nContent-Type: {CONTENT_TYPE_LATEST}\r\n\r\n"
-                writer.write(head.encode() + generate_latest(metrics))
-        connections.remove(writer)
-        writer.close()
+    async def answer(_path: str) -> Answer:
+        return Answer(HTTPStatus.OK, generate_latest(metrics), CONTENT_TYPE_LATEST)
 
-    try:
-        server = await asyncio.start_server(answer, host, port, limit=_REQUEST_BYTES_MAX)
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"metrics.listen: {error.strerror}") from error
-    try:
-        yield
-    finally:
-        server.close()
-        for each in connections:
-            each.close()
+    with listening_socket(host, port, "metrics.listen") as listener:
+        serving = asyncio.create_task(serve(listener, answer))
+        try:
+            yield
+        finally:
+            await cancel_and_wait(serving)

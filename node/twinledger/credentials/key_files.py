@@ -1,4 +1,4 @@
-"""Private keys in files: readable only by their owner, checked when read, never overwritten.
+"""Private keys in files: closed to other users, checked when read, never overwritten.
 
 A file that others can read is refused, because a key that may have been copied proves nothing.
 `ledger.key_file` defines the format. The passphrase of a sealed (encrypted) key comes from the
@@ -138,13 +138,23 @@ def unusable(path: Path, why: str) -> LedgerError:
 def _read_private(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
-            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+            status = os.fstat(file.fileno())
             raw = file.read(_FILE_BYTES_MAX)
     except OSError as error:
         raise unusable(path, error.strerror or str(error)) from error
-    if mode & 0o077:
+    mode = stat.S_IMODE(status.st_mode)
+    if mode & 0o077 and not _is_mounted_secret(status):
         raise LedgerError(Code.KEY_EXPOSED, f"the mode of {path} is {mode:04o}")
     return raw
+
+
+def _is_mounted_secret(status: os.stat_result) -> bool:
+    """Returns whether a file is read-only to this process, and shared only with a group of its own.
+
+    That is how Kubernetes mounts a Secret for a pod with an `fsGroup`.
+    """
+    forbidden = 0o037 | (stat.S_IWUSR if status.st_uid == os.geteuid() else 0)
+    return not status.st_mode & forbidden and status.st_gid in (os.getegid(), *os.getgroups())
 
 
 def _read_text(path: Path) -> str:

@@ -1,13 +1,19 @@
 """Reads a TOML file of settings into a pydantic model."""
 
+import os
 import tomllib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
+from types import MappingProxyType
+from typing import Any, Final, TypeVar
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
+
+_PREFIX: Final = "TWINLEDGER_"
+_NONE: Final = MappingProxyType[str, str]({})
 
 
 class Section(BaseModel):
@@ -19,24 +25,64 @@ class Section(BaseModel):
 Whole = TypeVar("Whole", bound=Section)
 
 
-def read_settings(path: Path, model: type[Whole]) -> Whole:
+def read_settings(
+    path: Path, model: type[Whole], variables: Mapping[str, str] = _NONE, text: str | None = None
+) -> Whole:
     """Reads and checks a file. Validators get its folder as their context.
+
+    Args:
+        path: The file.
+        model: Its tables.
+        variables: Settings that override the file's, as `setting_variables` returns them.
+        text: The file's content, if it is not written yet.
 
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
     try:
-        content = tomllib.loads(plain_text(path.read_bytes()).decode())
+        content = tomllib.loads(plain_text(path.read_bytes()).decode() if text is None else text)
+        for name, value in variables.items():
+            _override(content, name, value)
         return model.model_validate(content, context=path.resolve().parent)
     except OSError as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
     except ValidationError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error)}") from error
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error, variables)}") from error
 
 
-def _sentences(error: ValidationError) -> str:
+def setting_variables() -> dict[str, str]:
+    """Returns the environment's variables of the form TWINLEDGER_TABLE__KEY.
+
+    The two underscores set them apart from those that Kubernetes defines for each service.
+    """
+    names = [name for name in os.environ if name.startswith(_PREFIX) and "__" in name]
+    return {name: os.environ[name] for name in sorted(names)}
+
+
+def _place_of(variable: str) -> list[str]:
+    """Returns the table and the key that a variable sets. An empty key means the whole table."""
+    return variable.removeprefix(_PREFIX).lower().split("__", 1)
+
+
+def _override(content: dict[str, Any], variable: str, text: str) -> None:
+    """Sets a variable's value. An empty one restores the default; `{...}` is a table of TOML."""
+    table, key = _place_of(variable)
+    try:
+        value = tomllib.loads(f"value = {text}")["value"] if text.startswith("{") else text
+    except tomllib.TOMLDecodeError as error:
+        detail = f'{variable}: write a table like {{ name = "value" }}'
+        raise LedgerError(Code.CONFIG_INVALID, detail) from error
+    if not key:
+        content[table] = value or {}
+    elif isinstance(settings := content.setdefault(table, {}), dict):
+        settings[key] = value
+        if not text:
+            del settings[key]
+
+
+def _sentences(error: ValidationError, variables: Mapping[str, str]) -> str:
     sentences = []
     for fault in error.errors():
         key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
@@ -45,5 +91,15 @@ def _sentences(error: ValidationError) -> str:
         elif fault["type"] == "tuple_type":
             is_table = isinstance(fault["input"], dict)
             text = f"write [[{key}]], with two brackets" if is_table else "it must be a list"
-        sentences.append(f"{key}: {text}" if key else text)
+        sentences.append(f"{key}{_origin(fault['loc'], variables)}: {text}" if key else text)
     return "; ".join(sentences)
+
+
+def _origin(place: Sequence[object], variables: Mapping[str, str]) -> str:
+    """Names the variables that set a place of the settings, or something within it."""
+    names = [
+        name
+        for name in variables
+        if all(part in ("", at) for part, at in zip(_place_of(name), place, strict=False))
+    ]
+    return f" (set by {', '.join(names)})" if names else ""

@@ -61,14 +61,15 @@ def make_node_folder(
     raw = parsed.raw
     parsed.require_signed()
     record = _record(_joining_nodes(join), node_id) if join else _founding_record(parsed, node_id)
-    check_public_keys(folder / "keys", record)
     text = config_text(record, listen, 'join = "join.json"\n' if join else "")
+    settings = load(config, text)  # the environment may name other folders
+    check_public_keys(settings.keys.folder, record)
     with errors_naming(folder):
         folder.mkdir(parents=True, exist_ok=True)
         durable.replace(folder / "genesis.json", raw)
         if join:
             durable.replace(folder / "join.json", load_join(join).raw)
-        DataFolder.create(folder / "data", raw, NodeId(node_id))
+        DataFolder.create(settings.node.data_dir, raw, NodeId(node_id))
         durable.create(config, text.encode())
     return config
 

@@ -12,6 +12,7 @@ A node starts in these steps:
     resources: opens the keys and the stores, and checks them against each other.
     assembly: builds the working parts and routes the events between them.
     serving: puts the services on the two ports.
+    probes: serves health probes and metrics over HTTP, from before the first step on.
     running: runs the parts' tasks and shuts them down. Its `start` calls the three steps above.
 
 The folders, in the order in which a transaction passes them:
@@ -25,5 +26,6 @@ The folders, in the order in which a transaction passes them:
 
 Beside that path are `snapshots`, `content` (private values and files) and `monitoring` (disk,
 clocks, the leader). `clock`, `keys_in_use`, `message_parts`, `open_files` and `rounds` are shared.
-The layers in pyproject.toml say which may import which.
+`setup_faults` finds settings that would fail silently. The layers in pyproject.toml say which
+may import which.
 """

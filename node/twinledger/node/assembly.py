@@ -31,7 +31,10 @@ from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.drain import Drain
 from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
 from twinledger.node.monitoring.monitors import DiskWatch, Monitors
+from twinledger.node.monitoring.open_proposals import OpenProposals
 from twinledger.node.monitoring.order_alarm import OrderAlarm
+from twinledger.node.monitoring.reachability import Reachability
+from twinledger.node.monitoring.readiness import Readiness
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.commit_notifier import CommitNotifier
@@ -120,6 +123,7 @@ class Components:
         self.applier = self._build_applier(parent, protocol_versions)
 
         self.monitors = self._build_monitors()
+        self.readiness = Readiness(replica, chain, self.monitors, resources.records.known_height)
         self.reconfigurer = Reconfigurer(
             check=ConfigurationCheck(chain, folder.chain_id),
             replica=replica,
@@ -329,6 +333,10 @@ class Components:
                 replica=replica,
                 chain=resources.stores.chain,
             ),
+            reachability=Reachability(
+                replica.transport, lambda: resources.own_record().peer_address
+            ),
+            proposals=OpenProposals(resources.stores.chain),
         )
 
     def _build_holdings(self) -> Holdings:

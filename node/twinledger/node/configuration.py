@@ -1,13 +1,13 @@
-"""The node's own settings: one TOML file, checked before anything is opened."""
+"""The node's own settings: one TOML file and the environment, checked before anything is opened."""
 
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 from pydantic import Field, NonNegativeInt, RootModel, StringConstraints
 
-from twinledger.files.settings import Section, read_settings
+from twinledger.files.settings import Section, read_settings, setting_variables
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
@@ -18,11 +18,15 @@ from twinledger.storage.content.store import ContentStore
 
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 
+_WRITTEN: Final = (("node", "data_dir"), ("content", "folder"), ("content", "keys_folder"))
+
 
 class NodeSection(Section):
     """The node's id and the locations of its files. Paths are relative to the settings file."""
 
     id: str
+    state_dir: Path = Path()
+    """The folder to which the folders that the node writes are relative: data and content."""
     data_dir: Path = Path("data")
     genesis: Path = Path("genesis.json")
     join: Path | None = None
@@ -42,6 +46,8 @@ class ListenSection(Section):
 
     client: Address
     peer: Address
+    http: Address | None = None
+    """The plain HTTP port for health probes and metrics."""
 
 
 class ConnectionsSection(Section):
@@ -156,13 +162,15 @@ class Configuration(Section):
         )
 
 
-def load(path: Path) -> Configuration:
+def load(path: Path, text: str | None = None) -> Configuration:
     """Reads and checks a configuration file, and makes its relative paths absolute.
+
+    The environment overrides the file. `text` is its content, if it is not written yet.
 
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
-    configuration = read_settings(path, Configuration)
+    configuration = read_settings(path, Configuration, setting_variables(), text)
     if configuration.consensus.election_ticks <= configuration.consensus.heartbeat_ticks:
         raise LedgerError(
             Code.CONFIG_INVALID,
@@ -199,8 +207,12 @@ def _require_content_apart(configuration: Configuration, path: Path) -> None:
 
 
 def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configuration:
-    sections = {}
+    sections, state = {}, folder / configuration.node.state_dir
     for name, section in configuration:
-        paths = {key: folder / value for key, value in section if isinstance(value, Path)}
+        paths = {
+            key: (state if (name, key) in _WRITTEN else folder) / value
+            for key, value in section
+            if isinstance(value, Path)
+        }
         sections[name] = section.model_copy(update=paths)
     return configuration.model_copy(update=sections)

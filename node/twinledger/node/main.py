@@ -12,14 +12,16 @@ import logging
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
+from twinledger.files.settings import setting_variables
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.ledger.keys import check_library
@@ -30,6 +32,7 @@ from twinledger.node.logs import JsonFormatter, configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
 from twinledger.node.running import RunningNode
+from twinledger.node.serving import Ports
 from twinledger.storage.disk.failure import DataDamaged, StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
@@ -73,6 +76,9 @@ _EXIT_CODES: Final = {
     Code.ADDRESS_IN_USE: EX_CONFIG,
 }
 
+Serve = Callable[[Ports | None], None]
+"""Gives the probes the ports of the node that runs now; None between two starts."""
+
 logger = logging.getLogger(__name__)
 
 
@@ -96,21 +102,28 @@ def run(
     except LedgerError as error:
         return _report(_last_exit_of(error), "", commands_to_initialise(config_path))
     configure_logs(configuration.node.id, configuration.log.level)
+    if variables := setting_variables():
+        logger.info("the environment overrides settings", extra={"variables": list(variables)})
     # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()
     raise_limit()
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     try:
         check_library()
-        with DataFolder.open(
-            configuration.node.data_dir,
-            min_free_bytes=configuration.storage.min_free_mib << 20,
-        ) as folder:
-            last_exit = _run_to_exit(
-                lambda: RunningNode.start(
-                    folder, configuration, ask_passphrase, peer_profile, protocol_versions
-                )
+        min_free_bytes = configuration.storage.min_free_mib << 20
+        with (
+            DataFolder.open(configuration.node.data_dir, min_free_bytes=min_free_bytes) as folder,
+            _probes(configuration.listen.http) as serve,
+        ):
+            start = partial(
+                RunningNode.start,
+                folder,
+                configuration,
+                ask_passphrase,
+                peer_profile,
+                protocol_versions,
             )
+            last_exit = _run_to_exit(start, serve)
             folder.write_last_exit(last_exit)
     except (LedgerError, StorageFailure) as error:
         last_exit = _last_exit_of(error)
@@ -126,10 +139,19 @@ def run(
     return _report(last_exit, node.id, fill_in(commands, node_toml=config_path))
 
 
-def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
+def _probes(address: str | None) -> AbstractContextManager[Serve]:
+    """Opens the port for probes and metrics, if the node has one."""
+    if address is None:
+        return nullcontext(lambda _: None)
+    from twinledger.node.probes import serving_probes  # noqa: PLC0415 - Prometheus loads slowly
+
+    return serving_probes(address)
+
+
+def _run_to_exit(start: Callable[[], Awaitable[RunningNode]], serve: Serve) -> LastExit:
     try:
         with asyncio.Runner(loop_factory=EventLoop) as runner:
-            runner.run(_run(start))
+            runner.run(_run(start, serve))
     except (LedgerError, StorageFailure) as error:
         return _last_exit_of(error)
     except BaseExceptionGroup as group:
@@ -141,7 +163,7 @@ def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
     return LastExit("STOPPED", "The node stopped when it was asked to.", "", 0, machine_us())
 
 
-async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
+async def _run(start: Callable[[], Awaitable[RunningNode]], serve: Serve) -> None:
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -151,8 +173,10 @@ async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
         node = await start()
         _freeze_garbage_collection()
         try:
+            serve(node.ports)
             again = await node.run_until(stop)
         finally:
+            serve(None)
             await node.close()
             await _await_calls()
         if again:

@@ -46,6 +46,8 @@ class Resources:
     genesis: Genesis
     member: MemberName
     """The member that runs this node."""
+    first_record: Node
+    """This node's record when it started, which may be that of its join file."""
     keys: NodeKeys
     """The keys with which this node signs and authenticates itself."""
     held: HeldTransports
@@ -103,6 +105,7 @@ class Resources:
             configuration=configuration,
             genesis=genesis,
             member=member,
+            first_record=record,
             keys=keys,
             held=HeldTransports(configuration.keys.folder, ask_once, keys.transports),
             records=NodeRecords(
@@ -123,6 +126,10 @@ class Resources:
     def epoch(self) -> int:
         """The newest epoch that this node knows of."""
         return self.recovery.epoch if self.recovery else self.ledger_epoch
+
+    def own_record(self) -> Node:
+        """Returns this node's newest record."""
+        return self.records.own or self.first_record
 
     def limits(self) -> Limits:
         """Returns the limits under which the next block is executed."""

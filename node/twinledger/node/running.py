@@ -76,7 +76,10 @@ class RunningNode:
         except BaseException:
             resources.stores.close()
             raise
-        logger.info("the node is up", extra={"height": components.notifier.height, "form": FORM})
+        fields = {"height": components.notifier.height, "form": FORM, **ports.bound}
+        logger.info("the node is up", extra=fields)
+        for warning in ports.operator.setup_warnings():
+            logger.warning("the node is not set up well", extra={"reason": warning})
         if configuration.transport.insecure:
             logger.warning(
                 "insecure transport: connections are neither encrypted nor authenticated"

@@ -17,7 +17,6 @@ from twinledger.node.calls.admission_control import MAX_OPEN_CALLS, AdmissionCon
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
 from twinledger.node.calls.methods import TRANSACTIONS, Service
-from twinledger.node.clock import Clock
 from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
@@ -34,6 +33,7 @@ from twinledger.node.services.peer_service import ENTRIES, PeerService
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
+from twinledger.node.setup_faults import setup_warnings
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.proofs.building.change_paths import ChangePaths
 
@@ -107,14 +107,15 @@ class Ports:
             "peers", addresses.peer, shares.peers, shares.address_percent, for_nodes=True
         )
         self.connections = ConnectionWatch((for_clients, for_peers), resources.records.note_flood)
-        self.authenticator = _authenticator(resources, components.replica.clock)
+        self.authenticator = _authenticator(resources, components)
         self._admission = _client_admission(self.authenticator)
 
-        services = _client_services(resources, components, self.connections)
+        self.operator = _operator_service(resources, components, self.connections)
+        services = [*_client_services(resources, components), self.operator]
         protos = [service.DESCRIPTOR for service in services]
         protos += ReflectionService.DESCRIPTOR, HealthService.DESCRIPTOR
         names = [proto.full_name for proto in protos]
-        self.health = HealthService(frozenset(["", *names]), components.monitors.refusal)
+        self.health = HealthService(frozenset(["", *names]), components.readiness.obstacles)
         self._clients = self._client_port(
             for_clients, [*services, ReflectionService(names)], components
         )
@@ -186,6 +187,11 @@ class Ports:
             await self.close()
             raise
 
+    @property
+    def bound(self) -> dict[str, list[str]]:
+        """The addresses at which each port listens, after its name was resolved."""
+        return {each.name: each.addresses for each in self.connections.ports}
+
     def credentials_changed(self) -> None:
         """Notes that the node records or this node's own certificates have changed."""
         self._credentials_changed.set()
@@ -230,21 +236,20 @@ class Ports:
         await asyncio.gather(self._clients.close(), self._peers.close())
 
 
-def _authenticator(resources: Resources, clock: Clock) -> Authenticator:
+def _authenticator(resources: Resources, components: Components) -> Authenticator:
     folder = resources.folder
     return Authenticator(
         chain=resources.stores.chain,
         chain_id=folder.chain_id,
         node_id=folder.node_id,
         member=resources.member,
-        clock=clock,
+        clock=components.replica.clock,
         known_height=resources.records.known_height,
+        obstacle=lambda: " ".join(components.monitors.reachability.warnings()),
     )
 
 
-def _client_services(
-    resources: Resources, components: Components, connections: ConnectionWatch
-) -> list[Service]:
+def _client_services(resources: Resources, components: Components) -> list[Service]:
     chain, folder = resources.stores.chain, resources.folder
     chain_id = folder.chain_id
     paths = ChangePaths(
@@ -275,20 +280,30 @@ def _client_services(
             archive=components.archive,
             readers=components.readers,
         ),
-        OperatorService(
-            resources=resources,
-            replica=components.replica,
-            pool=components.pool,
-            notifier=components.notifier,
-            monitors=components.monitors,
-            connections=connections,
-            heads=components.heads,
-            archive=components.archive,
-            content=components.holdings.alarms,
-            backups=BackupSender(resources.stores, folder.snapshots, folder.genesis),
-            started_s=time.monotonic(),
-        ),
     ]
+
+
+def _operator_service(
+    resources: Resources, components: Components, connections: ConnectionWatch
+) -> OperatorService:
+    folder = resources.folder
+    return OperatorService(
+        resources=resources,
+        replica=components.replica,
+        pool=components.pool,
+        notifier=components.notifier,
+        monitors=components.monitors,
+        readiness=components.readiness,
+        connections=connections,
+        heads=components.heads,
+        archive=components.archive,
+        content=components.holdings.alarms,
+        backups=BackupSender(
+            resources.stores, folder.snapshots, folder.genesis, folder.path / "last-backup"
+        ),
+        setup_warnings=partial(setup_warnings, resources, connections.ports),
+        started_s=time.monotonic(),
+    )
 
 
 def _peer_service(resources: Resources, components: Components) -> PeerService:

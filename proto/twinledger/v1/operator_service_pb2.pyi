@@ -67,6 +67,7 @@ class PeerStatus(google.protobuf.message.Message):
     MATCH_HEIGHT_FIELD_NUMBER: builtins.int
     CLOCK_AHEAD_US_FIELD_NUMBER: builtins.int
     ROUND_TRIP_US_FIELD_NUMBER: builtins.int
+    REACHES_NODE_FIELD_NUMBER: builtins.int
     node_id: builtins.str
     """The other node."""
     address: builtins.str
@@ -79,6 +80,10 @@ class PeerStatus(google.protobuf.message.Message):
     """How far its clock is ahead of the agreed time, in microseconds; absent while unknown."""
     round_trip_us: builtins.int
     """How many microseconds a message takes to it and back; absent while that is not known."""
+    reaches_node: builtins.bool
+    """True while its messages reach this node, which is the other direction than that of `connected`.
+    Absent in release 1.0.0.
+    """
     def __init__(
         self,
         *,
@@ -88,11 +93,14 @@ class PeerStatus(google.protobuf.message.Message):
         match_height: builtins.int = ...,
         clock_ahead_us: builtins.int | None = ...,
         round_trip_us: builtins.int | None = ...,
+        reaches_node: builtins.bool | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_round_trip_us", b"_round_trip_us", "clock_ahead_us", b"clock_ahead_us", "round_trip_us", b"round_trip_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_round_trip_us", b"_round_trip_us", "address", b"address", "clock_ahead_us", b"clock_ahead_us", "connected", b"connected", "match_height", b"match_height", "node_id", b"node_id", "round_trip_us", b"round_trip_us"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "clock_ahead_us", b"clock_ahead_us", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "address", b"address", "clock_ahead_us", b"clock_ahead_us", "connected", b"connected", "match_height", b"match_height", "node_id", b"node_id", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_clock_ahead_us", b"_clock_ahead_us"]) -> typing.Literal["clock_ahead_us"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_reaches_node", b"_reaches_node"]) -> typing.Literal["reaches_node"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_round_trip_us", b"_round_trip_us"]) -> typing.Literal["round_trip_us"] | None: ...
 
@@ -236,6 +244,9 @@ class GetStatusResponse(google.protobuf.message.Message):
     CERTIFICATES_FIELD_NUMBER: builtins.int
     SHUT_OUT_FIELD_NUMBER: builtins.int
     CLOCK_AHEAD_US_FIELD_NUMBER: builtins.int
+    READY_FIELD_NUMBER: builtins.int
+    BACKED_UP_AT_US_FIELD_NUMBER: builtins.int
+    PROPOSAL_EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     node_id: builtins.str
     """The node's id."""
     member: builtins.str
@@ -282,6 +293,14 @@ class GetStatusResponse(google.protobuf.message.Message):
     """How far this machine's clock is ahead of the agreed time, which is the median of the clocks of
     the connected nodes; microseconds.
     """
+    ready: builtins.bool
+    """Whether clients should be sent to it, as its health service says; absent in release 1.0.0."""
+    backed_up_at_us: builtins.int
+    """When it last sent a whole backup; microseconds since 1970, 0 if it never did. Absent in release
+    1.0.0.
+    """
+    proposal_expires_at_us: builtins.int
+    """When the next open proposal expires; microseconds since 1970. Absent if none is open."""
     @property
     def peers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PeerStatus]:
         """The other nodes."""
@@ -327,11 +346,20 @@ class GetStatusResponse(google.protobuf.message.Message):
         certificates: collections.abc.Iterable[global___CertificateValidity] | None = ...,
         shut_out: collections.abc.Iterable[builtins.str] | None = ...,
         clock_ahead_us: builtins.int = ...,
+        ready: builtins.bool | None = ...,
+        backed_up_at_us: builtins.int | None = ...,
+        proposal_expires_at_us: builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_certified_height", b"_certified_height", "_signed_height", b"_signed_height", "certified_height", b"certified_height", "signed_height", b"signed_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_certified_height", b"_certified_height", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "proposal_expires_at_us", b"proposal_expires_at_us", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]) -> typing.Literal["backed_up_at_us"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_certified_height", b"_certified_height"]) -> typing.Literal["certified_height"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_proposal_expires_at_us", b"_proposal_expires_at_us"]) -> typing.Literal["proposal_expires_at_us"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_ready", b"_ready"]) -> typing.Literal["ready"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_signed_height", b"_signed_height"]) -> typing.Literal["signed_height"] | None: ...
 

@@ -82,7 +82,7 @@ def joined(path: Path) -> Path:
 
 def backing_up(chain: Chain) -> BackupSender:
     folder = chain.folder
-    return BackupSender(chain.stores, folder.snapshots, folder.genesis)
+    return BackupSender(chain.stores, folder.snapshots, folder.genesis, folder.path / "last-backup")
 
 
 def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:

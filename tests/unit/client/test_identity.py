@@ -1,6 +1,7 @@
 """Key files: private, checked when they are read, never overwritten."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -30,7 +31,7 @@ def test_only_its_owner_can_read_a_key_file(tmp_path: Path) -> None:
     assert saved(tmp_path)[1].stat().st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize("mode", [0o640, 0o604, 0o644, 0o660])
+@pytest.mark.parametrize("mode", [0o640, 0o604, 0o644, 0o660, 0o444, 0o460])
 def test_a_key_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -> None:
     _, path = saved(tmp_path)
     path.chmod(mode)
@@ -123,6 +124,22 @@ def test_a_sealed_key_file_opens_with_its_passphrase(
     assert loaded.key.sign(b"message") == identity.key.sign(b"message")
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
     assert Identity.load(path).public_key == identity.public_key
+
+
+@pytest.mark.parametrize(("mode", "is_owner"), [(0o440, True), (0o440, False), (0o640, False)])
+def test_a_mounted_secret_may_be_read_by_the_group_of_the_process_and_by_no_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mode: int, is_owner: bool
+) -> None:
+    identity, path = saved(tmp_path)
+    path.chmod(mode)
+    status = path.stat()
+    monkeypatch.setattr(os, "geteuid", lambda: status.st_uid + (not is_owner))
+    monkeypatch.setattr(os, "getegid", lambda: status.st_gid + 1)
+    monkeypatch.setattr(os, "getgroups", lambda: [status.st_gid])
+    assert Identity.load(path).public_key == identity.public_key
+    monkeypatch.setattr(os, "getgroups", list)
+    with refused(Code.KEY_EXPOSED):
+        Identity.load(path)
 
 
 def test_the_passphrase_may_lie_in_a_file_that_only_its_owner_can_read(

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -124,3 +125,49 @@ def test_a_node_does_not_start_with_a_libsodium_that_accepts_more_keys(tmp_path)
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, "CVE-2025-69277" in done.stderr) == (78, True), done.stderr
     assert not (tmp_path / "data").exists()
+
+
+def test_every_setting_can_be_given_by_the_environment_instead(tmp_path, monkeypatch):
+    (page,) = [str(each.values[0]) for each in SETTINGS if each.id == "node.md-0"]
+    text = re.sub(r'^# (\w+ =|"sensors)', r"\1", page, flags=re.MULTILINE)
+    text = text.replace("quotas_mib = {}", "quotas_mib = { maker = 5 }")
+    expected = load(tmp_path / "node.toml", text)
+    for table, settings in tomllib.loads(text).items():
+        for key, value in settings.items() if table != "peers" else ():
+            written = "{ maker = 5 }" if isinstance(value, dict) else str(value)
+            monkeypatch.setenv(f"TWINLEDGER_{table}__{key}".upper(), written)
+    monkeypatch.setenv("TWINLEDGER_PEERS__", '{ sensors-1 = "192.0.2.7:7201" }')
+    assert load(tmp_path / "node.toml", "") == expected
+
+
+def test_a_variable_overrides_the_file_and_an_empty_one_restores_the_default(tmp_path, monkeypatch):
+    monkeypatch.setenv("TWINLEDGER_NODE__ID", "007")
+    monkeypatch.setenv("TWINLEDGER_LOG__LEVEL", "")
+    monkeypatch.setenv("TWINLEDGER_NODE_PORT", "tcp://192.0.2.1:7101")  # as Kubernetes sets it
+    settings = load(tmp_path / "node.toml", GOOD + '[log]\nlevel = "debug"\n')
+    assert (settings.node.id, settings.log.level) == ("007", "info")
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("POOL__MAX_TRANSACTION", "5"),
+        ("POOLS__MAX_TRANSACTIONS", "5"),
+        ("POOL__MAX_TRANSACTIONS", "many"),
+        ("CONTENT__QUOTAS_MIB", '{"maker": 5}'),
+        ("CONTENT__QUOTAS_MIB", "{ maker = -1 }"),
+        ("PEERS__", "sensors-1"),
+    ],
+)
+def test_a_faulty_variable_is_refused_and_named(tmp_path, monkeypatch, name, value):
+    monkeypatch.setenv(f"TWINLEDGER_{name}", value)
+    with refused(Code.CONFIG_INVALID, f"TWINLEDGER_{name}"):
+        load(tmp_path / "node.toml", GOOD)
+
+
+def test_all_that_a_node_writes_lies_under_its_state_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("TWINLEDGER_NODE__STATE_DIR", str(volume := tmp_path / "volume"))
+    settings = load(tmp_path / "node.toml", GOOD)
+    written = settings.node.data_dir, settings.content.folder, settings.content.keys_folder
+    assert written == (volume / "data", volume / "content", volume / "content-keys")
+    assert (settings.keys.folder.parent, settings.node.genesis.parent) == (tmp_path, tmp_path)

@@ -1,6 +1,6 @@
 """The `twinledger node` commands. The work itself is done by ``maintenance``, the SDK and the node.
 
-Read in this order: ``group`` (the table), ``run`` (init, run), ``status``, ``operating``
+Read in this order: ``group`` (the table), ``run`` (init, run), ``check``, ``status``, ``operating``
 (transfer-leadership, drain, shut-out), ``token``, ``rotation``, ``backup``, ``audit``.
 
 Modules that need the extra `node` are imported inside the commands, so that help works without it.

@@ -10,6 +10,7 @@ _HERE: Final = "twinledger.cli.nodes"
 
 COMMANDS: Final = {
     "init": LazyCommand(f"{_HERE}.run", "init", "node", "Set up a node's folder."),
+    "check": LazyCommand(f"{_HERE}.check", "check", "node", "Test a node's setup before a start."),
     "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is stopped."),
     "status": LazyCommand(
         f"{_HERE}.status", "status", "client", "Show a node's status, or why it stopped."

@@ -117,6 +117,7 @@ def _print_status(reported: NodeStatus) -> None:
             ("member", reported.member),
             ("chain id", reported.chain_id.hex()),
             ("role", reported.role),
+            ("ready", reported.ready),
             ("term", reported.term),
             ("leader", reported.leader_id),
             ("shut out", ", ".join(reported.shut_out) or "nobody"),
@@ -136,12 +137,13 @@ def _print_status(reported: NodeStatus) -> None:
     )
     click.echo()
     print_table(
-        ("PEER", "ADDRESS", "CONNECTED", "HEIGHT", "CLOCK", "ROUND TRIP"),
+        ("PEER", "ADDRESS", "CONNECTED", "REACHES IT", "HEIGHT", "CLOCK", "ROUND TRIP"),
         [
             (
                 peer.node_id,
                 peer.address,
                 peer.connected,
+                peer.reaches_node,
                 peer.match_height if reported.leader_id == reported.node_id else None,
                 _clock_text(peer.clock_ahead_us),
                 _milliseconds(peer.round_trip_us),

@@ -175,6 +175,7 @@ class PeerStatus:
     Attributes:
         clock_ahead_us: How far the peer's clock is ahead; None while unknown.
         round_trip_us: The round-trip time to the peer; None while unknown.
+        reaches_node: Whether the peer's messages reach the node; None if it does not say.
     """
 
     node_id: str
@@ -183,6 +184,7 @@ class PeerStatus:
     match_height: int
     clock_ahead_us: int | None = None
     round_trip_us: int | None = None
+    reaches_node: bool | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.PeerStatus) -> "PeerStatus":
@@ -194,6 +196,7 @@ class PeerStatus:
             message.match_height,
             optional(message, "clock_ahead_us"),
             optional(message, "round_trip_us"),
+            optional(message, "reaches_node"),
         )
 
 
@@ -210,6 +213,9 @@ class NodeStatus:
             expires; 0 or less if it has expired.
         shut_out: The members that its operator shut out.
         clock_ahead_us: How far its machine's clock is ahead of those of most nodes.
+        ready: Whether clients should be sent to it; None if it does not say.
+        backed_up_at_us: When it last sent a whole backup; 0 if never, None if it does not say.
+        proposal_expires_at_us: When the next open proposal expires; None if none is open.
     """
 
     node_id: str
@@ -238,6 +244,9 @@ class NodeStatus:
     certificate_days_left: Mapping[str, int] = field(default_factory=dict)
     shut_out: tuple[str, ...] = ()
     clock_ahead_us: int = 0
+    ready: bool | None = None
+    backed_up_at_us: int | None = None
+    proposal_expires_at_us: int | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -269,6 +278,9 @@ class NodeStatus:
             certificate_days_left={each.node_id: each.days_left for each in message.certificates},
             shut_out=tuple(message.shut_out),
             clock_ahead_us=message.clock_ahead_us,
+            ready=optional(message, "ready"),
+            backed_up_at_us=optional(message, "backed_up_at_us"),
+            proposal_expires_at_us=optional(message, "proposal_expires_at_us"),
         )
 
 

@@ -89,6 +89,8 @@ class Authenticator:
     rates: Rates = field(default_factory=Rates)
     known_height: int = 0
     """A height that the ledger is known to have reached. Until then this node may lack a key."""
+    obstacle: Callable[[], str] = str
+    """Returns a sentence on why this node cannot catch up, if it knows."""
     _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
     _names_in: tuple[Consortium, frozenset[str]] | None = None
 
@@ -144,6 +146,7 @@ class Authenticator:
     def _unknown_signer(self) -> LedgerError:
         if self.known_height and (self.chain.applied_height or 0) < self.known_height:
             detail = "it is still catching up, and does not know the caller yet"
+            detail = f"{detail}. {self.obstacle()}".rstrip(". ")
             return LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
 

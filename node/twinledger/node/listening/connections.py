@@ -120,6 +120,12 @@ class Port:
         return cls(name, hosts, number, most, of_address, for_nodes)
 
     @property
+    def addresses(self) -> list[str]:
+        """Its hosts with its number."""
+        hosts = sorted(f"[{each}]" if ":" in str(each) else str(each) for each in self.hosts)
+        return [f"{host}:{self.number}" for host in hosts]
+
+    @property
     def most_at_host(self) -> int:
         """The limit given to gRPC, which counts for each of the port's hosts."""
         return max(1, self.most // len(self.hosts))

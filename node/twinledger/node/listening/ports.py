@@ -165,7 +165,7 @@ class ServedPort:
         try:
             await self._serve(wanted, takes_over=False)
         except LedgerError:
-            _require_usable(self.port, self._address)
+            require_usable(self.port, self._address)
             raise
         self._tls = wanted
 
@@ -249,7 +249,7 @@ def listen(server: grpc.aio.Server, address: str, tls: Tls | None) -> None:
         raise LedgerError(Code.ADDRESS_IN_USE, address)
 
 
-def _require_usable(port: Port, address: str) -> None:
+def require_usable(port: Port, address: str) -> None:
     """Raises CONFIG_INVALID unless an address is free or only in use. gRPC does not say which."""
     reasons = list[str]()
     for host in port.hosts:

@@ -7,6 +7,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.drain import Drain
 from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.open_proposals import OpenProposals
+from twinledger.node.monitoring.reachability import Reachability
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.monitoring.validity import ValidityWatch
 from twinledger.node.ordering.replica import Replica
@@ -61,6 +63,8 @@ class Monitors:
     drain: Drain
     leader: LeaderWatch
     shutting_out: ShuttingOut
+    reachability: Reachability
+    proposals: OpenProposals
     validity: ValidityWatch = field(default_factory=ValidityWatch)
 
     def look(self, records: NodeRecords, now_us: int) -> None:
@@ -71,6 +75,7 @@ class Monitors:
             self.validity.look(records.own, now_us)
         self.drain.look()
         self.shutting_out.look()
+        self.reachability.look()
 
     def refusal(self) -> LedgerError | None:
         """Returns why the node accepts no transactions now, or None if it does."""

@@ -118,6 +118,8 @@ class Replica:
     contact: LeaderContact = field(init=False)
     first_index_led: int = 0
     """The index of the no-op of the term that this node leads; older terms end below it."""
+    leader_commit: int = 0
+    """The commit index of the leader's latest Append, which may lie beyond this node's log."""
     withheld: Withheld | None = None
     """The latest case of withheld blocks; cleared when later blocks are accepted."""
     _persists: list[Persist] = field(default_factory=list)
@@ -166,7 +168,10 @@ class Replica:
             message = self._withhold_future(message)
         self._guarded(lambda: self.core.step(message))
         if message.sender == self.core.leader:
-            is_ahead = isinstance(message, Append) and message.commit > self.core.last_index
+            is_ahead = False
+            if isinstance(message, Append):
+                self.leader_commit = message.commit
+                is_ahead = message.commit > self.core.last_index
             self.contact.heard(time.monotonic(), is_ahead=is_ahead)
 
     def undecided(self, message: Append) -> tuple[Entry, ...]:

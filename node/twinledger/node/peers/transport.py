@@ -9,6 +9,7 @@ import asyncio
 import itertools
 import logging
 import math
+import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -42,6 +43,8 @@ from twinledger.v1.peer_service_pb2 import (
 )
 
 PROTOCOL_VERSION: Final = 1
+SILENCE_S: Final = 3 * SIGNAL_S
+"""A peer that is silent for longer does not reach this node: even an idle one sends its clock."""
 _FIRST_RETRY_S: Final = 0.05
 _LAST_RETRY_S: Final = 1.0
 _ASK_TIMEOUT_S: Final = 5.0
@@ -106,6 +109,8 @@ class Peer:
     """Why the last greeting failed, in a sentence; empty when it did not."""
     clock: Clock = field(default_factory=Clock)
     connected: bool = False
+    heard_s: float = -math.inf
+    """When its open stream to this node last brought a message, in monotonic seconds."""
     faults: int = 0
     """How often it broke the protocol or exceeded its share."""
     _logged_unreachable: bool = False
@@ -131,6 +136,11 @@ class Peer:
         """The address at which it is dialled, host:port."""
         return self.dialling.address
 
+    @property
+    def reaches_node(self) -> bool:
+        """Whether its messages arrive here. A stream whose packets are dropped stays open long."""
+        return time.monotonic() - self.heard_s < SILENCE_S
+
     def hello(self) -> PeerHello:
         """Returns this node's current greeting, which every request to the peer carries."""
         return self.callbacks.hello()
@@ -141,6 +151,7 @@ class Peer:
 
     def heard(self) -> None:
         """Called when the peer has greeted us: it is up, so it is dialled at once."""
+        self.heard_s = time.monotonic()
         if not self.connected:
             self._redial.set()
 

@@ -4,7 +4,7 @@ Health is open to anyone who connects, because load balancers have no token.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
 
@@ -29,14 +29,14 @@ _UNKNOWN: Final = HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN
 
 @dataclass(slots=True)
 class HealthService:
-    """The handlers of the health protocol. All services of a node serve while it accepts writes."""
+    """The handlers of the health protocol. All services of a node serve while it is ready."""
 
     DESCRIPTOR: ClassVar = health_pb2.DESCRIPTOR.services_by_name["Health"]
 
     services: frozenset[str]
     """The full names of the services. The empty name means the whole node."""
-    refusal: Callable[[], LedgerError | None]
-    """Returns why the node accepts no writes now, or None if it does."""
+    obstacles: Callable[[], Sequence[str]]
+    """Returns why the node is not ready; nothing if it is."""
     _leaving: bool = False
     _watched: HealthCheckResponse = field(default_factory=lambda: _SERVING)
     _changed: asyncio.Event = field(default_factory=asyncio.Event)
@@ -82,8 +82,12 @@ class HealthService:
                 return
             await changed.wait()
 
+    def reasons(self) -> Sequence[str]:
+        """Returns why the node does not serve, a sentence each."""
+        return ["The node is stopping."] if self._leaving else self.obstacles()
+
     def _now(self) -> HealthCheckResponse:
-        return _NOT_SERVING if self._leaving or self.refusal() else _SERVING
+        return _NOT_SERVING if self.reasons() else _SERVING
 
 
 class ReflectionService:

@@ -1,7 +1,7 @@
 """OperatorService: the node's status, and taking the node out of service."""
 
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from importlib.metadata import version
 from typing import ClassVar, Final
@@ -17,6 +17,7 @@ from twinledger.node.listening.connections import ConnectionWatch
 from twinledger.node.monitoring import validity
 from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
 from twinledger.node.monitoring.monitors import Monitors
+from twinledger.node.monitoring.readiness import Readiness
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
@@ -45,16 +46,22 @@ class OperatorService:
     pool: Pool
     notifier: CommitNotifier[Outcome]
     monitors: Monitors
+    readiness: Readiness
     connections: ConnectionWatch
     heads: Heads
     archive: Archive
     content: ContentAlarms
     backups: BackupSender
+    setup_warnings: Callable[[], list[str]]
     started_s: float
 
     @rpc(Audience.STAFF, FIELDS)
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
         """Returns the node's state."""
+        return self.status()
+
+    def status(self) -> pb.GetStatusResponse:
+        """Returns the node's state, for a caller or for the metrics."""
         core = self.replica.core
         header = self.resources.stores.chain.header(self.notifier.height)
         response = pb.GetStatusResponse(
@@ -80,6 +87,11 @@ class OperatorService:
             certificates=self._certificates(),
             shut_out=self.monitors.shutting_out.members,
             clock_ahead_us=self.replica.clock.machine_ahead_us(),
+            ready=not self.readiness.obstacles(),
+            backed_up_at_us=self.backups.sent_at_us,
+            proposal_expires_at_us=self.monitors.proposals.next_expiry_us(
+                self.replica.clock.now_us()
+            ),
         )
         self._add_heads(response)
         return response
@@ -156,6 +168,7 @@ class OperatorService:
                 node_id=peer.node_id,
                 address=peer.address,
                 connected=peer.connected,
+                reaches_node=peer.reaches_node,
                 match_height=progress[peer.node_id].match if peer.node_id in progress else 0,
                 clock_ahead_us=ahead_us.get(peer.node_id),
                 round_trip_us=round(round_trips[peer.node_id] * 1e6)
@@ -169,7 +182,8 @@ class OperatorService:
         consortium, clock = load_consortium(self.resources.stores.chain), self.replica.clock
         refusals = (self.monitors.drain.refusal(), self.monitors.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
-        if self.replica.core.leader is None:
+        warnings += self.monitors.reachability.warnings()
+        if self.replica.core.leader is None and not self.monitors.reachability.is_walled_in:
             warnings.append(
                 "No leader is known: nothing is ordered until a majority of nodes are connected."
                 " If too many are lost for good, see docs/operations/quorum-loss.md."
@@ -182,6 +196,7 @@ class OperatorService:
         warnings += self.connections.warnings()
         warnings += self.archive.warnings()
         warnings += self.content.warnings()
+        warnings += self.setup_warnings()
         if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
         elif own := self.resources.records.own:

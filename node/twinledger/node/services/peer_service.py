@@ -12,6 +12,7 @@ that breaks the protocol is named in the log and in this node's status.
 
 import asyncio
 import logging
+import math
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
@@ -187,6 +188,7 @@ class PeerService:
                 previous, cost_s, beat = request, _cost_s(request), None
             await self._turn(self.stream_quota, sender, cost_s)
             self.resources.records.check(sender, certificate)
+            self._note_heard(sender, time.monotonic())
             if beat is None:
                 beat = await self._take_request(sender, request)
             else:
@@ -368,7 +370,12 @@ class PeerService:
         A peer that dials again may be greeted before its old stream is found to be broken.
         """
         if sender is not None and all(stream.sender != sender for stream in self._streams):
+            self._note_heard(sender, -math.inf)
             self.replica.disconnected(sender)
+
+    def _note_heard(self, sender: NodeId, at_s: float) -> None:
+        if (peer := self.replica.transport.peers.get(sender)) is not None:
+            peer.heard_s = at_s
 
     async def _take_request(self, sender: NodeId, request: pb.ExchangeRequest) -> Message | None:
         """Handles a request. If it is only a heartbeat or the answer to one, returns that."""

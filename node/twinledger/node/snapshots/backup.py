@@ -7,14 +7,18 @@ no keys.
 """
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import Index
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.admission_control import Gate
+from twinledger.node.clock import machine_us
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.log.records import encode_entry, entry_key
@@ -25,6 +29,8 @@ from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 MAX_BACKUPS: Final = 2
 """Backups being sent at the same time."""
+
+logger = logging.getLogger(__name__)
 
 
 def snapshot_to_back_up(
@@ -48,7 +54,15 @@ class BackupSender:
     snapshots: SnapshotFolder
     genesis: bytes
     """The signed genesis file."""
+    record: Path
+    """The file with the time of the last whole backup. It is only advice, and may be absent."""
+    sent_at_us: int = 0
+    """That time; 0 if there was none."""
     _gate: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
+
+    def __post_init__(self) -> None:
+        with suppress(OSError, ValueError):
+            self.sent_at_us = max(0, min(int(self.record.read_bytes()), machine_us()))
 
     async def parts(self, request: BackupRequest) -> AsyncIterator[BackupResponse]:
         """Yields the parts of a backup, in the order in which `BackupResponse` lists them.
@@ -80,7 +94,15 @@ class BackupSender:
                     yield BackupResponse(blocks=chunk)
             if newest is not None:
                 yield BackupResponse(newest_certificate=newest)
+            self.sent_at_us = machine_us()
+            await asyncio.to_thread(self._save_time)
             yield BackupResponse(height=last)
+
+    def _save_time(self) -> None:
+        try:
+            durable.replace(self.record, b"%d\n" % self.sent_at_us)
+        except OSError as error:  # a full disk must not spoil the backup
+            logger.warning("cannot save the time of a backup", extra={"reason": error.strerror})
 
     def _certificates(self, last: int) -> bytes:
         return encode_certificates(

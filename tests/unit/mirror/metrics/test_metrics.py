@@ -31,7 +31,10 @@ OWN = "utility/mirror"
 NODE = NodeStatus(
     *("utility-1", "utility", bytes(32), NodeRole.LEADER, 3, "utility-1", 52, 51, 50, bytes(32)),
     *(1_700_000_000_000_000, 7, 700, 20_000),
-    peers=(PeerStatus("sensors-1", "", True, 50, 0, 2_000), PeerStatus("maker-1", "", False, 0)),
+    peers=(
+        PeerStatus("sensors-1", "", True, 50, 0, 2_000, True),
+        PeerStatus("maker-1", "", False, 0),
+    ),
     disk_free_bytes=1 << 34,
     uptime_us=90_000_000,
     version="0.1.0",
@@ -40,6 +43,9 @@ NODE = NodeStatus(
     certified_height=49,
     certified_at_s=1_700_000_000,
     certificate_days_left={"utility-1": 2},
+    ready=True,
+    backed_up_at_us=0,
+    proposal_expires_at_us=1_700_000_000_000_000,
 )
 FULL = LedgerError(Code.DISK_FULL)
 EVERYTHING = Progress(Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2)
@@ -203,6 +209,8 @@ HEALTHY = {
     "twinledger_node_pool_transactions_max": "100x40",
     "twinledger_node_clock_ahead_seconds": "0x40",
     'twinledger_node_tls_certificate_left_seconds{node="a"}': "9000000x40",
+    "twinledger_node_backup_timestamp_seconds": "-86400+0x40",
+    "twinledger_node_proposal_expiry_timestamp_seconds": "300000x40",
 }
 TROUBLES = {
     "MirrorDown": {'up{job="twinledger"}': "0x40"},
@@ -221,6 +229,8 @@ TROUBLES = {
     "PoolFull": {"twinledger_node_pool_transactions": "95x40"},
     "ClockWrong": {"twinledger_node_clock_ahead_seconds": "-5+0x40"},
     "CertificateExpires": {'twinledger_node_tls_certificate_left_seconds{node="a"}': "86400x40"},
+    "BackupOld": {"twinledger_node_backup_timestamp_seconds": "-200000+0x40"},
+    "ProposalExpires": {"twinledger_node_proposal_expiry_timestamp_seconds": "90000x40"},
 }
 
 

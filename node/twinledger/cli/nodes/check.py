@@ -1,0 +1,38 @@
+"""`twinledger node check`: tests a node's setup before it starts."""
+
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.failures import storage_errors
+from twinledger.cli.shell.options import FILE, SECONDS
+from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.maintenance.findings import Verdict
+
+
+@exampled_command(example="twinledger node check --config node/node.toml")
+@click.option("--config", type=FILE, required=True, help="The node's settings file, node.toml.")
+@click.option("--peers", type=FILE, help="A fresh profile, if `node run` gets one.")
+@click.option(
+    "--wait", type=SECONDS, default=10.0, show_default=True, help="Seconds for a peer to call."
+)
+@click.pass_context
+def check(ctx: click.Context, config: Path, peers: Path | None, wait: float) -> None:
+    """Tests a stopped node's folders, keys, clock and ports, and the ways to and from its peers.
+
+    Run it as the user that runs the node. It changes nothing. Exits 1 if a check fails.
+    """
+    from twinledger.maintenance.node_check import check_node
+
+    findings = []
+    with storage_errors():
+        for finding in check_node(config, peers, ask_passphrase, wait):
+            findings.append(finding)
+            if not wants_json():
+                click.echo(f"{finding.verdict:<8} {finding.subject:<16} {finding.text}")
+    has_failed = any(each.verdict is Verdict.FAILED for each in findings)
+    if wants_json():
+        print_json({"passed": not has_failed, "findings": findings})
+    ctx.exit(int(has_failed))

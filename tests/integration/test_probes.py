@@ -1,0 +1,173 @@
+"""Real nodes say whether they are ready and reachable: by HTTP, gRPC health, status and check."""
+
+import asyncio
+import http.client
+import json
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import dataclass
+
+import pytest
+from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
+from grpc_health.v1.health_pb2_grpc import HealthStub
+from prometheus_client.parser import text_string_to_metric_families
+from twinledger.devnet.process import PROGRAM
+
+from tests.support.cli.commands import answer, invoke, refusal, run
+from tests.support.nodes.accounts import WITHIN_S
+from tests.support.nodes.devnets import new_devnet
+from tests.support.nodes.single_node import channel, free_address
+from twinledger.devnet.control import Devnet
+from twinledger.devnet.layout import NodeEntry
+
+
+@dataclass
+class Probed:
+    """A devnet whose last node has the HTTP port."""
+
+    devnet: Devnet
+    node: NodeEntry
+    http: str
+
+    def get(self, path: str) -> tuple[int, str]:
+        try:
+            with closing(http.client.HTTPConnection(self.http, timeout=WITHIN_S)) as connection:
+                connection.request("GET", path)
+                response = connection.getresponse()
+                return response.status, response.read().decode()
+        except ConnectionError:
+            return 0, ""
+
+    def metrics(self) -> dict[str, float]:
+        families = text_string_to_metric_families(self.get("/metrics")[1])
+        return {
+            " ".join(
+                [each.name.removeprefix("twinledger_node_"), *each.labels.values()]
+            ): each.value
+            for family in families
+            for each in family.samples
+        }
+
+    def is_serving(self) -> bool:
+        (record,) = (it for it in self.devnet.layout.profile.nodes if it.node_id == self.node.name)
+        with channel(self.node.client_address, record.certificates[-1]) as opened:
+            health = HealthStub(opened).Check(HealthCheckRequest(), timeout=WITHIN_S)
+        return health.status == HealthCheckResponse.SERVING
+
+    def command(self, *words: object):
+        options = "--node", self.node.name, "--devnet", self.devnet.layout.path
+        return answer("node", *words, *options)
+
+    def stop(self) -> None:
+        process = self.devnet.process(self.node)
+        process.ask_to_stop()
+        assert not process.end(time.monotonic() + WITHIN_S)
+
+    def start(self, **variables: str) -> None:
+        with pytest.MonkeyPatch.context() as patch:
+            for name, value in {"LISTEN__HTTP": self.http, **variables}.items():
+                patch.setenv(f"TWINLEDGER_{name}", value)
+            self.devnet.process(self.node).start(PROGRAM)
+
+    def check(self, *options: object) -> tuple[int, dict[str, tuple[str, str]]]:
+        done = run("node", "check", "--config", self.devnet.process(self.node).config, *options)
+        findings = json.loads(done.stdout)["findings"]
+        return done.exit_code, {it["subject"]: (it["verdict"], it["text"]) for it in findings}
+
+
+def until(holds: Callable[[], object]) -> None:
+    deadline = time.monotonic() + WITHIN_S
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+@pytest.fixture(scope="module")
+def world(tmp_path_factory) -> Iterator[Probed]:
+    with new_devnet(tmp_path_factory.mktemp("probes") / "devnet", 3) as devnet:
+        probed = Probed(devnet, devnet.layout.nodes[-1], free_address())
+        probed.start()
+        until(lambda: probed.get("/livez")[0])
+        assert (probed.get("/livez"), probed.get("/readyz")[0]) == ((200, "ok\n"), 503)
+        asyncio.run(devnet.up())
+        yield probed
+
+
+@pytest.fixture
+def probed(world: Probed) -> Probed:
+    if world.devnet.process(world.node).pid is None:
+        world.start()
+    until(lambda: world.get("/readyz") == (200, "ok\n"))
+    return world
+
+
+def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed):
+    until(probed.is_serving)
+    probed.command("drain")
+    until(lambda: "taken out of service" in probed.get("/readyz")[1])
+    assert (probed.is_serving(), probed.get("/livez")[0]) == (False, 200)
+    assert probed.command("status")["ready"] is False
+    probed.command("drain", "--undo")
+    until(lambda: probed.get("/readyz")[0] == 200 and probed.is_serving())
+
+
+def test_metrics_tell_of_backups_and_open_proposals_but_of_no_twin(probed: Probed, tmp_path):
+    devnet = "--devnet", probed.devnet.layout.path
+    answer("twin", "create", "secret-pump", "flow=1", *devnet)
+    assert probed.metrics()["backup_timestamp_seconds"] == 0
+    assert "proposal_expiry_timestamp_seconds" not in probed.metrics()
+
+    began_s = time.time()
+    probed.command("backup", tmp_path / "backup")
+    answer("consortium", "propose", "remove", "maintenance", *devnet)
+    until(lambda: probed.metrics().get("proposal_expiry_timestamp_seconds", 0) > time.time())
+    answer("consortium", "withdraw", "1", *devnet)
+    until(lambda: "proposal_expiry_timestamp_seconds" not in probed.metrics())
+    assert "secret" not in probed.get("/metrics")[1]
+
+    probed.stop()
+    probed.start()
+    until(lambda: probed.metrics().get("ready"))
+    assert began_s <= probed.metrics()["backup_timestamp_seconds"] <= time.time()
+
+
+def test_a_node_that_no_peer_reaches_names_its_address_and_blames_nobody(probed: Probed):
+    cause = f"No peer has reached me at {probed.node.peer_address}, although I reach"
+    probed.stop()
+    probed.start(LISTEN__PEER=(hidden := free_address()))
+    until(lambda: cause in probed.get("/readyz")[1])
+    until(lambda: all(each["connected"] for each in probed.command("status")["peers"]))
+    status = probed.command("status")
+    assert [each["reaches_node"] for each in status["peers"]] == [False, False]
+    assert cause in str(status["warnings"])
+    assert "quorum-loss" not in str(status["warnings"])
+    assert (probed.is_serving(), probed.get("/livez")[0]) == (False, 200)
+    log = probed.devnet.process(probed.node).log.read_text()
+    assert cause in log
+    assert f'"peers": ["{hidden}"]' in log
+    probed.stop()
+
+
+def test_a_check_tries_both_directions_and_changes_nothing(probed: Probed, monkeypatch):
+    config = probed.devnet.process(probed.node).config
+    assert refusal("node", "check", "--config", config) == "DATA_IN_USE"
+    probed.stop()
+    files = {each: each.stat().st_mtime_ns for each in config.parent.rglob("*")}
+    code, findings = probed.check("--wait", WITHIN_S)
+    findings.pop("clock")
+    findings.pop("open files")
+    assert (code, {verdict for verdict, _ in findings.values()}) == (0, {"ok"}), findings
+    assert {"to utility-1", "from peers", "data and keys"} <= findings.keys()
+    assert files == {each: each.stat().st_mtime_ns for each in config.parent.rglob("*")}
+
+    monkeypatch.setenv("TWINLEDGER_LISTEN__PEER", free_address())
+    monkeypatch.setenv("TWINLEDGER_CONTENT__FOLDER", f"{config}/content")
+    monkeypatch.setenv("TWINLEDGER_LISTEN__CLIENT", probed.devnet.layout.nodes[0].client_address)
+    code, findings = probed.check("--wait", 0.2)
+    failed = {subject for subject, (verdict, _) in findings.items() if verdict == "failed"}
+    assert (code, failed) == (1, {"from peers", "content folders", "client port"})
+
+    monkeypatch.setenv("TWINLEDGER_KEYS__FOLDER", "nowhere")
+    done = invoke("node", "check", "--config", config)
+    assert (done.exit_code, "failed   data and keys    KEY_MISSING" in done.stdout) == (1, True)
