@@ -4,7 +4,9 @@ import asyncio
 import http.client
 import json
 import time
+import tomllib
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 
@@ -12,14 +14,16 @@ import pytest
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from prometheus_client.parser import text_string_to_metric_families
-from twinledger.devnet.process import PROGRAM
 
 from tests.support.cli.commands import answer, invoke, refusal, run
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.single_node import channel, free_address
 from twinledger.devnet.control import Devnet
+from twinledger.devnet.creation import toml_of
 from twinledger.devnet.layout import NodeEntry
+from twinledger.devnet.process import PROGRAM, child_environment
+from twinledger.maintenance.node_check import check_node
 
 
 @dataclass
@@ -64,11 +68,15 @@ class Probed:
         process.ask_to_stop()
         assert not process.end(time.monotonic() + WITHIN_S)
 
-    def start(self, **variables: str) -> None:
-        with pytest.MonkeyPatch.context() as patch:
-            for name, value in {"LISTEN__HTTP": self.http, **variables}.items():
-                patch.setenv(f"TWINLEDGER_{name}", value)
-            self.devnet.process(self.node).start(PROGRAM)
+    def start(self, peer: str = "") -> None:
+        self.listen(peer or self.node.peer_address)
+        self.devnet.process(self.node).start(PROGRAM)
+
+    def listen(self, peer: str) -> None:
+        config = self.devnet.process(self.node).config
+        settings = tomllib.loads(config.read_text())
+        settings["listen"] |= {"http": self.http, "peer": peer}
+        config.write_text(toml_of(settings))
 
     def check(self, *options: object) -> tuple[int, dict[str, tuple[str, str]]]:
         done = run("node", "check", "--config", self.devnet.process(self.node).config, *options)
@@ -135,7 +143,7 @@ def test_metrics_tell_of_backups_and_open_proposals_but_of_no_twin(probed: Probe
 def test_a_node_that_no_peer_reaches_names_its_address_and_blames_nobody(probed: Probed):
     cause = f"No peer has reached me at {probed.node.peer_address}, although I reach"
     probed.stop()
-    probed.start(LISTEN__PEER=(hidden := free_address()))
+    probed.start(hidden := free_address())
     until(lambda: cause in probed.get("/readyz")[1])
     until(lambda: all(each["connected"] for each in probed.command("status")["peers"]))
     status = probed.command("status")
@@ -171,3 +179,27 @@ def test_a_check_tries_both_directions_and_changes_nothing(probed: Probed, monke
     monkeypatch.setenv("TWINLEDGER_KEYS__FOLDER", "nowhere")
     done = invoke("node", "check", "--config", config)
     assert (done.exit_code, "failed   data and keys    KEY_MISSING" in done.stdout) == (1, True)
+
+
+def test_two_founders_who_check_at_the_same_time_reach_each_other(tmp_path):
+    with new_devnet(tmp_path / "devnet", 2) as devnet, ThreadPoolExecutor() as threads:
+
+        def verdicts(node: NodeEntry) -> dict[str, str]:
+            findings = check_node(devnet.process(node).config, None, bytes, WITHIN_S)
+            return {each.subject: each.verdict for each in findings}
+
+        for each in threads.map(verdicts, devnet.layout.nodes):
+            assert (each["from peers"], "failed" in each.values()) == ("ok", False)
+
+
+def test_a_new_node_remembers_the_folders_that_the_environment_named(tmp_path, monkeypatch):
+    with new_devnet(tmp_path / "devnet", 1) as devnet:
+        (node,) = devnet.layout.nodes
+        with monkeypatch.context() as patch:
+            patch.setenv("TWINLEDGER_NODE__STATE_DIR", str(tmp_path / "volume"))
+            patch.setenv("TWINLEDGER_KEYS__FOLDER", str(devnet.layout.node_folder(node) / "keys"))
+            options = "--id", node.name, "--genesis", devnet.layout.genesis
+            config = answer("node", "init", *options, "--dir", tmp_path / "new")["config"]
+            assert not child_environment().keys() & {"TWINLEDGER_NODE__STATE_DIR"}
+        assert answer("node", "check", "--config", config)["passed"]
+    assert [each.name for each in (tmp_path / "volume").iterdir()] == ["data"]

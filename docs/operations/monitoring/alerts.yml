@@ -103,7 +103,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The node has sent no whole backup for two days. See docs/operations/backup.md.
+          summary: The node has sent no whole backup in the last two days, or none ever. See docs/operations/backup.md.
       - alert: TwinledgerProposalExpires
         expr: twinledger_node_proposal_expiry_timestamp_seconds - time() < 2 * 86400
         labels: {severity: warning}

@@ -54,8 +54,8 @@ def probe(address: str, expected: Expected, own: Credential | None) -> Handshake
             return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))
     except ssl.SSLEOFError:
         return Handshake(answered=False)
-    except ssl.SSLError:
-        return Handshake(answered=True)
+    except ssl.SSLError as error:  # with OpenSSL 3, older Pythons raise no SSLEOFError
+        return Handshake(answered=error.reason != "UNEXPECTED_EOF_WHILE_READING")
     except (OSError, ValueError, OverflowError):
         # Includes addresses that no resolver accepts: a bad node record must not crash a client.
         return Handshake(answered=False)

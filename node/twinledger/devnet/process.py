@@ -23,6 +23,7 @@ from typing import Final
 
 import psutil
 
+from twinledger.files.settings import setting_variables
 from twinledger.ledger.errors import Code, LedgerError
 
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
@@ -305,9 +306,13 @@ def log_tail(log: Path, bytes_max: int = _LOG_TAIL_BYTES) -> str:
 
 
 def child_environment() -> dict[str, str]:
-    """Returns an environment in which a child imports the same sources as this process."""
+    """Returns an environment in which a child imports the same sources as this process.
+
+    It lacks the variables that override settings, which are meant for a node of the user's own.
+    """
     paths = (str(Path(each).absolute()) for each in sys.path if each)
-    return {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
+    kept = {name: os.environ[name] for name in os.environ.keys() - setting_variables()}
+    return {**kept, "PYTHONPATH": os.pathsep.join(paths)}
 
 
 def _start_of(pid: int) -> str | None:

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from functools import partial
 from typing import Final
 
 from twinledger.consensus import NodeId
@@ -27,6 +28,7 @@ from twinledger.node.resources import Resources
 from twinledger.node.setup_faults import loopback_warnings
 
 _CONNECT_S: Final = 3.0
+_AGAIN_S: Final = 0.3
 _GREETING_S: Final = 1.0
 _GREETING_BYTES: Final = 4096
 _AT_ONCE: Final = 16
@@ -51,10 +53,17 @@ def check_network(resources: Resources, wait_s: float) -> Iterator[Finding]:
         # Listen while dialling: a peer may be running the same check at this moment.
         with ThreadPoolExecutor(_AT_ONCE + 1) as threads:
             called = threads.submit(_first_caller, listeners["peer"], _marks(resources), wait_s)
-            outgoing = list(threads.map(lambda each: _dial(*each, resources), peers))
-            yield from outgoing
-            is_dialled = any(each.verdict is Verdict.OK for each in outgoing)
+            ends_s = time.monotonic() + wait_s
+            while True:
+                outgoing = list(threads.map(partial(_dial, resources), peers))
+                if any(is_open for is_open, _ in outgoing) or time.monotonic() >= ends_s:
+                    break
+                time.sleep(_AGAIN_S)
+            yield from (finding for _, finding in outgoing)
+            is_dialled = any(finding.verdict is Verdict.OK for _, finding in outgoing)
             yield _incoming(called.result(), resources.own_record().peer_address, is_dialled)
+    for name in sorted(resources.configuration.peers.root.keys() - resources.records.nodes.keys()):
+        yield Finding("[peers]", Verdict.WARNING, f"{name} is no node that this one knows yet.")
 
 
 def _listen(
@@ -86,18 +95,23 @@ def _bound(port: Port, setting: str, stack: ExitStack) -> list[socket.socket]:
     return listeners
 
 
-def _dial(node_id: NodeId, dialling: Dialling, resources: Resources) -> Finding:
+def _dial(resources: Resources, peer: tuple[NodeId, Dialling]) -> tuple[bool, Finding]:
+    """Returns whether a peer's port accepts a connection, and what was found there."""
+    node_id, dialling = peer
     subject, address = f"to {node_id}", dialling.address
     try:
         socket.create_connection(host_and_port(address), _CONNECT_S).close()
     except (OSError, UnicodeError) as error:
         reason = getattr(error, "strerror", None) or error
         text = f"{address}: {reason}. That node is down, or the way to it is blocked."
-        return Finding(subject, Verdict.WARNING, text)
+        return False, Finding(subject, Verdict.WARNING, text)
     own, expected = next(iter(dialling.own), None), dialling.certificates
     handshake = probe(address, expected, own)
-    error = explain(address, expected, handshake, resources.records.describe_certificate, own)
-    return failure_of(subject, error) if error else Finding(subject, Verdict.OK, address)
+    if expected is not None and not handshake.answered:
+        text = f"{address} accepts a connection, but no node answers. It may be running this check."
+        return True, Finding(subject, Verdict.WARNING, text)
+    fault = explain(address, expected, handshake, resources.records.describe_certificate, own)
+    return True, failure_of(subject, fault) if fault else Finding(subject, Verdict.OK, address)
 
 
 def _marks(resources: Resources) -> list[bytes]:
@@ -131,7 +145,7 @@ def _incoming(caller: str, address: str, is_dialled: bool) -> Finding:
     if caller:
         return Finding(subject, Verdict.OK, f"{caller} has reached {address}")
     if is_dialled:
-        advice = "Check the firewall and the forwarding of that port."
+        advice = "Open or forward that port, unless they have shut you out or not yet admitted you."
         return Finding(subject, Verdict.FAILED, f"{silence}, although peers are up. {advice}")
     advice = "Repeat the check while another node runs."
-    return Finding(subject, Verdict.WARNING, f"{silence}, but I reach none either. {advice}")
+    return Finding(subject, Verdict.WARNING, f"{silence}, but no node answers either. {advice}")

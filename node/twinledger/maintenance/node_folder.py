@@ -11,6 +11,7 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
 from twinledger.files import durable, paths
+from twinledger.files.settings import setting_variables
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
@@ -28,7 +29,7 @@ data_dir = "data"
 genesis = "genesis.json"
 {join}
 [keys]
-folder = "keys"
+folder = {keys}
 
 [listen]
 client = {client}
@@ -87,13 +88,20 @@ def new_config(folder: Path) -> Path:
 
 
 def config_text(record: Node, listen: tuple[str | None, str | None], line: str) -> str:
-    """Returns the text of node.toml; `line` names the node's join or recovery file, if any."""
-    client, peer = listen
+    """Returns the text of node.toml; `line` names the node's join or recovery file, if any.
+
+    It records the folders that the environment names, so that every later command finds them.
+    """
+    (client, peer), variables = listen, setting_variables()
+    if state := variables.get("TWINLEDGER_NODE__STATE_DIR"):
+        line += f"state_dir = {json.dumps(state, ensure_ascii=False)}\n"
+    keys = variables.get("TWINLEDGER_KEYS__FOLDER") or "keys"
     return _CONFIG.format(
         id=json.dumps(record.node_id),
         client=json.dumps(client or record.client_address),
         peer=json.dumps(peer or record.peer_address),
         join=line,
+        keys=json.dumps(keys, ensure_ascii=False),
     )
 
 

@@ -59,6 +59,7 @@ from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
+from twinledger.node.configuration import load
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
@@ -500,12 +501,14 @@ def make_folder(
     config = new_config(folder)
     check_complete(recovery)
     record = _record(recovery, load_join(folder / JOIN_FILE))
-    check_public_keys(folder / "keys", record)
+    text = config_text(record, listen, f"recovery = {json.dumps(RECOVERY_FILE)}\n")
+    settings = load(config, text)  # the environment may name other folders
+    check_public_keys(settings.keys.folder, record)
     founding = load_genesis(genesis)
     raw = founding.raw
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
-    path = folder / "data"
+    path = settings.node.data_dir
     if data is None:
         height = begin_folder(path, raw, record.node_id, recovery, None)
     else:
@@ -513,8 +516,7 @@ def make_folder(
             height = begin_folder(path, raw, record.node_id, recovery, old)
     write_new_file(folder / "genesis.json", raw)
     write_new_file(folder / RECOVERY_FILE, recovery.raw)
-    line = f"recovery = {json.dumps(RECOVERY_FILE)}\n"
-    write_new_file(config, config_text(record, listen, line).encode())
+    write_new_file(config, text.encode())
     return FreshNode(config, record.node_id, height)
 
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Final
 
-from pydantic import Field, NonNegativeInt, RootModel, StringConstraints
+from pydantic import AfterValidator, Field, NonNegativeInt, RootModel, StringConstraints
 
 from twinledger.files.settings import Section, read_settings, setting_variables
 from twinledger.files.user_files import errors_naming
@@ -19,6 +19,12 @@ from twinledger.storage.content.store import ContentStore
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 
 _WRITTEN: Final = (("node", "data_dir"), ("content", "folder"), ("content", "keys_folder"))
+
+
+def _with_port(address: str) -> str:
+    if not 0 < int(address.rpartition(":")[2]) < 1 << 16:
+        raise ValueError("a port is from 1 to 65535")
+    return address
 
 
 class NodeSection(Section):
@@ -46,7 +52,7 @@ class ListenSection(Section):
 
     client: Address
     peer: Address
-    http: Address | None = None
+    http: Annotated[Address, AfterValidator(_with_port)] | None = None
     """The plain HTTP port for health probes and metrics."""
 
 
@@ -176,6 +182,7 @@ def load(path: Path, text: str | None = None) -> Configuration:
             Code.CONFIG_INVALID,
             f"{path}: consensus.election_ticks must be greater than consensus.heartbeat_ticks",
         )
+    _require_nothing_left_behind(configuration, path)
     configuration = _with_absolute_paths(configuration, path.resolve().parent)
     _require_content_apart(configuration, path)
     if os.geteuid() == 0:
@@ -189,6 +196,17 @@ def _require_owned_by_root(path: Path) -> None:
     with errors_naming(path), suppress(FileNotFoundError, NotADirectoryError):
         if user := path.stat().st_uid:
             detail = f"{path} belongs to another user; run this with sudo -u '#{user}', not as root"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+
+
+def _require_nothing_left_behind(configuration: Configuration, path: Path) -> None:
+    """Refuses a `state_dir` that would hide folders which the node has beside its settings."""
+    folder = path.resolve().parent
+    for table, key in _WRITTEN:
+        relative = getattr(getattr(configuration, table), key)
+        old, new = folder / relative, folder / configuration.node.state_dir / relative
+        if os.path.lexists(old) and os.path.realpath(old) != os.path.realpath(new):
+            detail = f"{path}: node.state_dir puts {table}.{key} at {new}; move {old} there"
             raise LedgerError(Code.CONFIG_INVALID, detail)
 
 

@@ -41,7 +41,7 @@ def content_warnings(configuration: Configuration) -> list[str]:
     faulty = " and ".join(name for name, folder in folders.items() if not is_writable(folder))
     if not faulty:
         return []
-    advice = "Set node.state_dir to a writable volume, or name other folders."
+    advice = "Name writable folders under [content], and move any old ones there."
     return [f"{faulty} cannot be written, so this node keeps no private values or files. {advice}"]
 
 

@@ -157,6 +157,7 @@ def test_a_variable_overrides_the_file_and_an_empty_one_restores_the_default(tmp
         ("CONTENT__QUOTAS_MIB", '{"maker": 5}'),
         ("CONTENT__QUOTAS_MIB", "{ maker = -1 }"),
         ("PEERS__", "sensors-1"),
+        ("LISTEN__HTTP", "127.0.0.1:99999"),
     ],
 )
 def test_a_faulty_variable_is_refused_and_named(tmp_path, monkeypatch, name, value):
@@ -171,3 +172,12 @@ def test_all_that_a_node_writes_lies_under_its_state_folder(tmp_path, monkeypatc
     written = settings.node.data_dir, settings.content.folder, settings.content.keys_folder
     assert written == (volume / "data", volume / "content", volume / "content-keys")
     assert (settings.keys.folder.parent, settings.node.genesis.parent) == (tmp_path, tmp_path)
+
+
+@pytest.mark.parametrize("name", ["data", "content", "content-keys"])
+def test_a_state_folder_that_would_hide_an_existing_folder_is_refused(tmp_path, monkeypatch, name):
+    (tmp_path / name).mkdir()
+    load(tmp_path / "node.toml", GOOD)
+    monkeypatch.setenv("TWINLEDGER_NODE__STATE_DIR", "volume")
+    with refused(Code.CONFIG_INVALID, f"move {tmp_path / name} there"):
+        load(tmp_path / "node.toml", GOOD)

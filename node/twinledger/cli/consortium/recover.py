@@ -203,13 +203,15 @@ def apply(
     node.
     """
     from twinledger.maintenance.recovery import make_folder
+    from twinledger.node.configuration import load
 
     recovery = read_recovery(file)
     with storage_errors():
         fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
+    state = load(fresh.config).content.folder.parent
     warning = (
         "The fresh node has no private values or files. If your member's old node has the folders "
-        f"content and content-keys, move both into {folder} before the first start. What no "
+        f"content and content-keys, move both into {state} before the first start. What no "
         "member moves is lost (docs/operations/content.md)."
     )
     if wants_json():

@@ -13,8 +13,8 @@ from typing import Final
 from twinledger.consensus import NodeId
 from twinledger.node.peers.transport import Transport
 
-PATIENCE_S: Final = 3.0
-"""How long a peer that is up may take to dial this node."""
+PATIENCE_S: Final = 8.0
+"""How long a silence must last. The stream to a peer that froze ends sooner than that."""
 _ADVICE: Final = "Check the firewall, the forwarding of that port, and `peer` under [listen]."
 
 logger = logging.getLogger(__name__)

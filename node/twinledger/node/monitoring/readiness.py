@@ -1,5 +1,6 @@
 """Decides whether clients should be sent to a node, for `/readyz`, gRPC health and the status."""
 
+import time
 from dataclasses import dataclass
 from typing import Final
 
@@ -9,6 +10,8 @@ from twinledger.storage.chain.store import ChainStore
 
 LAG_MAX: Final = 32
 """The committed blocks that a ready node may have yet to execute. A busy one always has a few."""
+QUIET_S: Final = 2.0
+"""How long a ready node may have heard nothing from its leader."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +39,12 @@ class Readiness:
         if leader is None:
             return "No leader is known."
         peer = self.replica.transport.peers.get(leader)
-        if self.replica.leads or (peer is not None and peer.reaches_node and peer.connected):
+        # A learner keeps its leader's name for ever, even if that node has stepped down.
+        contact = self.replica.contact
+        is_heard = contact.quiet_s(time.monotonic()) < max(QUIET_S, 2 * contact.silence_s)
+        if self.replica.leads or (is_heard and peer is not None and peer.connected):
             return ""
-        return f"The connection to the leader {leader} is broken."
+        return f"The leader {leader} is silent, or cannot be reached."
 
     def _behind(self) -> str:
         """A node that has executed no block of its leader's term cannot know how far that is."""

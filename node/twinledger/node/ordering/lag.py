@@ -86,6 +86,10 @@ class LeaderContact:
         """Returns whether blocks may have been missed since `restore`."""
         return self._was_broken or now_s - self._heard_s > self.silence_s
 
+    def quiet_s(self, now_s: float) -> float:
+        """Returns how long ago the leader was heard."""
+        return now_s - self._heard_s
+
     def restore(self) -> None:
         """Notes that this node has caught up with the leader."""
         self._was_broken = False

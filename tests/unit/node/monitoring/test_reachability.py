@@ -23,8 +23,14 @@ class Node:
         self.transport = SimpleNamespace(peers=self.peers)
         self.reachability = Reachability(self.transport, lambda: "me.test:7201", lambda: self.now_s)
         self.core = SimpleNamespace(leader="a", term=2, commit=100, pending_snapshot=None)
+        contact = SimpleNamespace(silence_s=0.2, quiet_s=lambda _: 0.0)
+        self.contact = contact
         self.replica = SimpleNamespace(
-            core=self.core, leads=False, leader_commit=100, transport=self.transport
+            core=self.core,
+            contact=contact,
+            leads=False,
+            leader_commit=100,
+            transport=self.transport,
         )
         self.header = SimpleNamespace(term=2, height=100)
         self.reachability.look()
@@ -82,11 +88,12 @@ def test_a_follower_is_ready_while_it_hears_its_leader_and_lags_by_few_blocks():
         ("core", "term", 3, "catching up"),
         ("core", "pending_snapshot", object(), "catching up"),
         ("core", "leader", None, "No leader is known"),
-        ("core", "leader", "b", "The connection to the leader b is broken"),
+        ("core", "leader", "b", "The leader b is silent, or cannot be reached"),
+        ("contact", "quiet_s", lambda _: 3.0, "The leader a is silent"),
     ],
 )
 def test_a_node_that_is_not_ready_says_why(part, name, value, reason):
-    node = Node(BOTH, OUT)
+    node = Node(BOTH, IN)
     setattr(getattr(node, part), name, value)
     assert reason in node.obstacles()
 
