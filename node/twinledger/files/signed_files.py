@@ -4,15 +4,17 @@ The `raw` of each result has the bytes that were signed. Only those may be store
 A file that cannot be read raises `code`; the other errors are those of the kind's `parse`.
 """
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.files.signed_file import SignedFile, sorted_lines
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.statement import SignedStatement
 from twinledger.files.text import as_signed
 from twinledger.files.user_files import read_file
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 
 
 def genesis_bytes(path: Path, code: Code = Code.GENESIS_INVALID) -> bytes:
@@ -23,6 +25,30 @@ def genesis_bytes(path: Path, code: Code = Code.GENESIS_INVALID) -> bytes:
 def load_genesis(path: Path) -> Genesis:
     """Reads a genesis file."""
     return Genesis.parse(genesis_bytes(path))
+
+
+def load_genesis_copies(paths: Sequence[Path]) -> Genesis:
+    """Reads copies of one genesis file, and returns it with the signatures of them all.
+
+    Raises:
+        LedgerError: GENESIS_ALTERED if they differ in more than their signatures.
+    """
+    first, *others = copies = [_load_copy(path, len(paths)) for path in paths]
+    for path, copy in zip(paths[1:], others, strict=True):
+        if copy.chain_id != first.chain_id:
+            chains = f"{paths[0]} is for chain {first.chain_id.hex()}"
+            raise LedgerError(Code.GENESIS_ALTERED, f"{chains}, {path} for {copy.chain_id.hex()}")
+    lines = {line.name: line for copy in copies for line in copy.signatures}
+    return Genesis.parse(SignedFile(first.body, sorted_lines(lines.values())).encode())
+
+
+def _load_copy(path: Path, count: int) -> Genesis:
+    try:
+        return load_genesis(path)
+    except LedgerError as error:
+        if count == 1 or error.detail.startswith(f"{path}:"):
+            raise
+        raise LedgerError(error.code, f"{path}: {error.detail}") from error
 
 
 def load_join(path: Path, code: Code = Code.JOIN_INVALID) -> JoinFile:

@@ -1,12 +1,11 @@
 """Creates a node's folder, and finds a node's endpoints from its folder."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
 from twinledger.client.connection.nodes import Endpoint
-from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
@@ -34,7 +33,7 @@ folder = {keys}
 [listen]
 client = {client}
 peer = {peer}
-"""
+{http}"""
 
 
 def make_node_folder(
@@ -54,23 +53,35 @@ def make_node_folder(
             KEY_MISMATCH; GENESIS_NOT_SIGNED and the other codes of genesis files; DATA_MISSING if
             it holds a node that lost its data.
     """
-    if paths.exists(folder / "node.toml"):
-        # An empty data folder must not replace a lost one; that error says what to do instead.
-        DataFolder.require_data(load(folder / "node.toml").node.data_dir)
-    config = new_config(folder)
+    require_no_node(folder)
     parsed = load_genesis(genesis)
-    raw = parsed.raw
     parsed.require_signed()
     record = _record(_joining_nodes(join), node_id) if join else _founding_record(parsed, node_id)
     text = config_text(record, listen, 'join = "join.json"\n' if join else "")
+    files = {"join.json": load_join(join).raw} if join else {}
+    return write_node_folder(folder, parsed, record, text, files)
+
+
+def require_no_node(folder: Path) -> None:
+    """Raises CONFIG_INVALID if the folder holds a node, or DATA_MISSING if that lost its data."""
+    if paths.exists(folder / "node.toml"):
+        # An empty data folder must not replace a lost one; that error says what to do instead.
+        DataFolder.require_data(load(folder / "node.toml").node.data_dir)
+    new_config(folder)
+
+
+def write_node_folder(
+    folder: Path, genesis: Genesis, record: Node, text: str, files: Mapping[str, bytes]
+) -> Path:
+    """Checks the keys, then writes genesis.json, `files`, the data folder, and last node.toml."""
+    config = folder / "node.toml"
     settings = load(config, text)  # the environment may name other folders
     check_public_keys(settings.keys.folder, record)
     with errors_naming(folder):
         folder.mkdir(parents=True, exist_ok=True)
-        durable.replace(folder / "genesis.json", raw)
-        if join:
-            durable.replace(folder / "join.json", load_join(join).raw)
-        DataFolder.create(settings.node.data_dir, raw, NodeId(node_id))
+        for name, content in {"genesis.json": genesis.raw, **files}.items():
+            durable.replace(folder / name, content)
+        DataFolder.create(settings.node.data_dir, genesis.raw, record.node_id)
         durable.create(config, text.encode())
     return config
 
@@ -87,7 +98,9 @@ def new_config(folder: Path) -> Path:
     return config
 
 
-def config_text(record: Node, listen: tuple[str | None, str | None], line: str) -> str:
+def config_text(
+    record: Node, listen: tuple[str | None, str | None], line: str, http: str | None = None
+) -> str:
     """Returns the text of node.toml; `line` names the node's join or recovery file, if any.
 
     It records the folders that the environment names, so that every later command finds them.
@@ -100,6 +113,7 @@ def config_text(record: Node, listen: tuple[str | None, str | None], line: str) 
         id=json.dumps(record.node_id),
         client=json.dumps(client or record.client_address),
         peer=json.dumps(peer or record.peer_address),
+        http=f"http = {json.dumps(http)}\n" if http else "",
         join=line,
         keys=json.dumps(keys, ensure_ascii=False),
     )

@@ -37,6 +37,8 @@ class NodeSection(Section):
     genesis: Path = Path("genesis.json")
     join: Path | None = None
     """The join file of a node that genesis does not name."""
+    peers_profile: Path | None = None
+    """Other nodes' addresses and certificates, used until the ledger has reached its height."""
     recovery: Path | None = None
     """The recovery file of a node that begins with a new epoch."""
 

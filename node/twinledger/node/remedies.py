@@ -83,7 +83,7 @@ def _replacement(old: str, genesis: Path, devnet: Path | None) -> list[str]:
 
 
 def commands_to_initialise(config: Path) -> str:
-    """Returns the lines that lead to `node init`, if `join init` made the folder and nothing since.
+    """Returns the lines that lead to `node setup`, if only `join init` has written the folder.
 
     A node that ever ran must not get an empty data folder: it has forgotten what it signed.
     """
@@ -91,11 +91,11 @@ def commands_to_initialise(config: Path) -> str:
     try:
         if paths.exists(config) or paths.exists(folder / "data"):
             return ""
-        (node,) = load_join(join).member.nodes
+        load_join(join)
     except (LedgerError, OSError):
         return ""  # no folder of `join init`: the path is simply wrong
-    founding = Step.INIT_FOUNDING_NODE.inline(node_id=node.node_id, folder=folder)
-    joining = Step.INIT_JOINING_NODE.inline(node_id=node.node_id, folder=folder, join_file=join)
+    founding = Step.SET_UP_NODE.inline(folder=folder)
+    joining = Step.SET_UP_NEWCOMER.inline(folder=folder)
     return (
         "\nIf this node never ran, make its settings first."
         f"\n  If the genesis file names it: {founding}"

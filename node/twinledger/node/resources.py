@@ -79,6 +79,8 @@ class Resources:
             StorageFailure: the disk refused.
         """
         genesis = _read_genesis(folder, configuration)
+        if peer_profile is None and configuration.node.peers_profile is not None:
+            peer_profile = Profile.load(configuration.node.peers_profile)
         if peer_profile is not None and peer_profile.chain_id != folder.chain_id:
             raise LedgerError(
                 Code.WRONG_CHAIN, f"the profile is for chain {peer_profile.chain_id.hex()}"

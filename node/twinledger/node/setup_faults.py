@@ -25,7 +25,7 @@ def loopback_warnings(resources: Resources, ports: Iterable[Port]) -> list[str]:
     for port in ports:
         setting, address = ("peer", listen.peer) if port.for_nodes else ("client", listen.client)
         host, number = host_and_port(address)
-        if all(each.is_loopback for each in port.hosts) and not _names_loopback(host):
+        if all(each.is_loopback for each in port.hosts) and not names_loopback(host):
             warnings.append(
                 f"{host} resolves to loopback here, so no other machine reaches the port of"
                 f' {port.name}. Set {setting} = "0.0.0.0:{number}" under [listen], or correct'
@@ -51,7 +51,8 @@ def is_writable(folder: Path) -> bool:
     return os.path.isdir(existing) and os.access(existing, os.W_OK | os.X_OK)  # noqa: PTH112 - never raises
 
 
-def _names_loopback(host: str) -> bool:
+def names_loopback(host: str) -> bool:
+    """Returns whether a host is loopback on every machine, whatever /etc/hosts says."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

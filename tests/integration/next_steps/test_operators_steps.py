@@ -54,9 +54,36 @@ def test_a_founder_is_led_from_an_empty_folder_to_a_running_node(user: User):
     user.follow(Step.CREATE_GENESIS, output, genesis_file="another genesis", name="two")
 
     output = user.fail_to_start("CONFIG_INVALID", Path("my node/node.toml"))
-    output = user.follow(Step.INIT_FOUNDING_NODE, output, genesis_file="the genesis")
+    output = user.follow(Step.SET_UP_NODE, output, genesis_file="the genesis")
     with user.follow_until(Step.RUN_NODE, output, UP):
         user.type("node", "status", "--config", "my node/node.toml", "--key", key)
+
+
+def test_a_founder_signs_a_copy_as_the_author_of_the_genesis_file_is_told(user: User):
+    files = [join_init(user, name, name, f"{name}-1") for name in ("plant", "maker")]
+    key = ("--key", "plant/plant.admin.key")
+    output = user.type("genesis", "create", "the genesis", *files, "--name", "two", *key)
+    user.follow(Step.SIGN_COPY, output, admin_key="maker/maker.admin.key", signed_copy="a copy")
+    assert "Every member has signed" in user.type("genesis", "show", "a copy")
+
+
+@pytest.mark.full
+def test_a_newcomer_is_set_up_once_and_finds_the_nodes_at_every_start(
+    user: User, start_devnet: Start
+):
+    devnet = start_devnet(1)
+    config, genesis = devnet / "nodes" / "utility-1" / "node.toml", devnet / "genesis.json"
+    user.type("node", "rotate-key", "--drop-old", "--config", config, "--devnet", devnet)
+    join_file = join_init(user, "my node", "plant", "plant-1")
+    user.type("consortium", "propose", "admit", join_file, "--devnet", devnet)
+    output = user.fail("CONFIG_INVALID", "node", "setup", "my node", genesis)
+    user.type("consortium", "profile", "--out", "fresh", "--devnet", devnet)
+    output = user.follow(Step.SET_UP_NEWCOMER, output, genesis_file=genesis, peers_file="fresh")
+    Path("fresh").unlink()
+    for twin in ("first", "second"):
+        with user.follow_until(Step.RUN_NODE, output, UP):
+            until(lambda: user.voters(devnet) == {"utility-1", "plant-1"}, "the newcomer's vote")
+            user.type("twin", "create", twin, "--profile", "my node/admin.toml")
 
 
 @pytest.mark.full
@@ -68,8 +95,10 @@ def test_a_newcomer_finds_nodes_whose_certificates_are_not_those_of_genesis(
     user.type("node", "rotate-key", "--drop-old", "--config", config, "--devnet", devnet)
     join_file = join_init(user, "my node", "plant", "plant-1")
     user.type("consortium", "propose", "admit", join_file, "--devnet", devnet)
-    output = user.fail_to_start("CONFIG_INVALID", Path("my node/node.toml"))
-    output = user.follow(Step.INIT_JOINING_NODE, output, genesis_file=devnet / "genesis.json")
+    output = user.type(
+        *("node", "init", "--id", "plant-1", "--dir", "my node", "--join", join_file),
+        *("--genesis", devnet / "genesis.json"),
+    )
     key = (devnet / "keys" / "utility.admin.key").resolve()
     Path("a member").write_text(
         f"key = {json.dumps(str(key))}\n{(devnet / 'profile.toml').read_text()}"

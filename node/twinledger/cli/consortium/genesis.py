@@ -23,7 +23,8 @@ from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.rules import RULE_RANGES, Rules
-from twinledger.files.signed_files import genesis_bytes, load_genesis
+from twinledger.files import paths
+from twinledger.files.signed_files import genesis_bytes, load_genesis, load_genesis_copies
 from twinledger.files.user_files import replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import RANGES, Limits
@@ -32,9 +33,9 @@ from twinledger.ledger.transaction import Signer
 from twinledger.maintenance.joining import read_join_file
 
 _EXAMPLE = """
-twinledger genesis create genesis.json --name "water of Net3"
-twinledger genesis add genesis.json utility.join.json
-twinledger genesis sign genesis.json --key utility.admin.key
+twinledger genesis create genesis.json --name "water of Net3" utility.join.json maker.join.json
+twinledger genesis sign genesis.json --key maker.admin.key --out maker.signed.json
+twinledger genesis merge genesis.json utility.signed.json maker.signed.json
 twinledger genesis show genesis.json
 """
 
@@ -46,14 +47,19 @@ def genesis() -> None:
     The genesis file names the founding members, their nodes and the rules. Its fingerprint is the
     chain id, which identifies the ledger from then on.
 
-    One founder creates the file and adds every founder's join file (from `consortium join init`).
-    Then each founder in turn reads it (`show`), signs it (`sign`) and passes it on.
+    One founder creates the file from every founder's join file (from `consortium join init`), and
+    sends it to the others. All read and `sign` it at the same time. Then `merge` or `node setup`
+    puts their signatures together.
     """
 
 
-@genesis.command(example='twinledger genesis create genesis.json --name "water of Net3"')
+@genesis.command(
+    example='twinledger genesis create genesis.json --name "water of Net3" a.join.json b.join.json'
+)
 @click.argument("file", type=FILE)
+@click.argument("join_files", metavar="[JOIN_FILE]...", type=FILE, nargs=-1)
 @click.option("--name", required=True, help="The consortium's name.")
+@click.option("--key", type=FILE, help="Also sign it with this admin's key file.")
 @click.option(
     "--limit",
     "limits",
@@ -68,19 +74,43 @@ def genesis() -> None:
     metavar="NAME=N",
     help="Set a rule, such as admit_member_percent. Repeat it for several.",
 )
-def create(file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...]) -> None:
-    """Creates a genesis file without members."""
+def create(
+    file: Path,
+    join_files: tuple[Path, ...],
+    name: str,
+    key: Path | None,
+    limits: tuple[str, ...],
+    rules: tuple[str, ...],
+) -> None:
+    """Creates a genesis file with the founders of these join files.
+
+    Until the first signature, `genesis add` adds more.
+    """
+    if key is not None and not join_files:
+        raise click.UsageError("--key needs the founders' join files: none can be added later")
     raw = begin_draft(
         name,
         time.time_ns() // 1000,
         Limits(**named_numbers(limits, RANGES)),
         Rules(**named_numbers(rules, RULE_RANGES)),
     )
-    write_new_file(file, raw)
-    print_answer(
-        {"file": file, "name": name},
-        f"Began {file}. Next: {next_command(Step.ADD_FOUNDER, genesis_file=file)}",
-    )
+    if not join_files:
+        write_new_file(file, raw)
+        adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
+        print_answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
+        return
+    for each in join_files:
+        raw = add_member(raw, read_join_file(each))
+    parsed = _signed(Genesis.parse(raw), key)[0] if key else Genesis.parse(raw)
+    write_new_file(file, parsed.raw)
+    if wants_json():
+        print_json({"file": file, **genesis_json(parsed)})
+        return
+    _print(parsed)
+    _print_missing(parsed)
+    if parsed.unsigned:
+        signing = next_command(Step.SIGN_COPY, genesis_file=file)
+        click.echo(f"Send them {file}. Each runs, at the same time: {signing}")
 
 
 @genesis.command(example="twinledger genesis add genesis.json utility.join.json")
@@ -98,20 +128,41 @@ def add(file: Path, join_file: Path) -> None:
     )
 
 
-@genesis.command(example="twinledger genesis sign genesis.json --key utility.admin.key")
+@genesis.command(
+    example="twinledger genesis sign genesis.json --key utility.admin.key --out utility.signed.json"
+)
 @click.argument("file", type=FILE)
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
-def sign(file: Path, key: Path) -> None:
-    """Signs a genesis file for a member. Read it first with `genesis show`."""
-    parsed = load_genesis(file)
-    identity = Identity.load(key, ask_passphrase)
-    signed = parsed.signed_by(Signer(IdentityName(identity.name), identity.key))
-    replace_file(file, signed.raw)
+@click.option("--out", type=FILE, help="Write a signed copy to this new file, and show it.")
+def sign(file: Path, key: Path, out: Path | None) -> None:
+    """Signs a genesis file for a member. Read it before you send it on, as with `genesis show`."""
+    signed, signer = _signed(load_genesis(file), key)
+    if out is None:
+        replace_file(file, signed.raw)
+    else:
+        write_new_file(out, signed.raw)
     if wants_json():
         print_json(genesis_json(signed))
-    else:
-        click.echo(f"{identity.name} signed chain {signed.chain_id.hex()}.")
+    elif out is None:
+        click.echo(f"{signer} signed chain {signed.chain_id.hex()}.")
         _print_missing(signed)
+    else:
+        _print(signed)
+        click.echo(f"{signer} signed {out}. Send it back only if you agree to all of the above.")
+
+
+@genesis.command(example="twinledger genesis merge genesis.json a.signed.json b.signed.json")
+@click.argument("file", type=FILE)
+@click.argument("copies", metavar="SIGNED_COPY...", type=FILE, nargs=-1, required=True)
+def merge(file: Path, copies: tuple[Path, ...]) -> None:
+    """Adds the signatures of the founders' copies to a genesis file, which may be new."""
+    merged = load_genesis_copies([file, *copies] if paths.exists(file) else copies)
+    replace_file(file, merged.raw)
+    if wants_json():
+        print_json(genesis_json(merged))
+    else:
+        click.echo(f"Wrote {file}, for chain {merged.chain_id.hex()}.")
+        _print_missing(merged)
 
 
 @genesis.command(example="twinledger genesis show genesis.json")
@@ -155,6 +206,12 @@ def signers_of(parsed: Genesis, member: str) -> str | None:
     """Returns the names of a member's admins who have signed; None if none has."""
     of_member = [line.name for line in parsed.signatures if line.name.startswith(f"{member}/")]
     return ", ".join(of_member) or None
+
+
+def _signed(parsed: Genesis, key: Path) -> tuple[Genesis, str]:
+    """Returns the file with the signature of this key, and the signer's name."""
+    identity = Identity.load(key, ask_passphrase)
+    return parsed.signed_by(Signer(IdentityName(identity.name), identity.key)), identity.name
 
 
 def _print_missing(parsed: Genesis) -> None:

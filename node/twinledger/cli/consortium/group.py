@@ -83,9 +83,9 @@ def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
     """Creates your company's keys, and the join file that introduces it to the others.
 
     The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
-    join.json: founders add it to the genesis file (`genesis add`), or a member of a running
+    join.json: a founder puts it into the genesis file (`genesis create`), or a member of a running
     consortium proposes it (`consortium propose admit`). Later the folder becomes the node's (`node
-    init`).
+    setup`).
     """
     new = NewMember(**about)
     admin = Identity.load(key, ask_passphrase) if key else None

@@ -1,7 +1,8 @@
 """The `twinledger node` commands. The work itself is done by ``maintenance``, the SDK and the node.
 
-Read in this order: ``group`` (the table), ``run`` (init, run), ``check``, ``status``, ``operating``
-(transfer-leadership, drain, shut-out), ``token``, ``rotation``, ``backup``, ``audit``.
+Read in this order: ``group`` (the table), ``setup``, ``run`` (init, run), ``check``, ``status``,
+``operating`` (transfer-leadership, drain, shut-out), ``token``, ``rotation``, ``backup``,
+``audit``.
 
 Modules that need the extra `node` are imported inside the commands, so that help works without it.
 """

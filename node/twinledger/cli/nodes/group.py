@@ -9,7 +9,8 @@ from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 _HERE: Final = "twinledger.cli.nodes"
 
 COMMANDS: Final = {
-    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Set up a node's folder."),
+    "setup": LazyCommand(f"{_HERE}.setup", "setup", "node", "Make a new node ready to run."),
+    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Write only a node's settings and data."),
     "check": LazyCommand(f"{_HERE}.check", "check", "node", "Test a node's setup before a start."),
     "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is stopped."),
     "status": LazyCommand(
@@ -45,7 +46,7 @@ COMMANDS: Final = {
     cls=LazyGroup,
     lazy_commands=COMMANDS,
     example="""
-twinledger node init --id utility-1 --genesis genesis.json --dir node
+twinledger node setup node genesis.json
 twinledger node run --config node/node.toml
 twinledger node status --config node/node.toml --key keys/admin.key
 twinledger node audit node/data

@@ -33,7 +33,7 @@ def init(
     """Sets up a node's folder: node.toml, genesis.json and an empty data folder.
 
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
-    they must be those that the genesis file names.
+    they must be those that the genesis file names. `node setup` does this and more.
     """
     from twinledger.maintenance.node_folder import make_node_folder
 

@@ -159,7 +159,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.GENESIS_NOT_SIGNED: Entry(
         "The genesis file lacks the signature of a member",
-        f"Let an admin of that member run {Step.SIGN_GENESIS}, and use the file it leaves.",
+        f"Let an admin of that member run {Step.SIGN_GENESIS}, and use or merge the signed file.",
         STATE,
     ),
     Code.GENESIS_SIGNED_TWICE: Entry(

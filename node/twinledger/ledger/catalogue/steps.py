@@ -62,6 +62,7 @@ class Step(Enum):
     CREATE_GENESIS = "genesis create GENESIS_FILE --name NAME"
     ADD_FOUNDER = "genesis add GENESIS_FILE JOIN_FILE"
     SIGN_GENESIS = "genesis sign GENESIS_FILE --key ADMIN_KEY"
+    SIGN_COPY = f"{SIGN_GENESIS} --out SIGNED_COPY"
 
     SHOW_CONSORTIUM = "consortium show --profile PROFILE"
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
@@ -73,8 +74,11 @@ class Step(Enum):
     MAKE_REPLACEMENT = f"{_JOIN_INIT} --key ADMIN_KEY"
     REPLACE_NODE = "consortium replace-node OLD_NODE JOIN_FILE --profile PROFILE"
     WRITE_PEERS = "consortium profile --out PEERS_FILE --profile PROFILE"
-    INIT_FOUNDING_NODE = "node init --id NODE_ID --genesis GENESIS_FILE --dir FOLDER"
-    INIT_JOINING_NODE = f"{INIT_FOUNDING_NODE} --join JOIN_FILE"
+    SET_UP_NODE = "node setup FOLDER GENESIS_FILE"
+    SET_UP_NEWCOMER = f"{SET_UP_NODE} --peers PEERS_FILE"
+    INIT_JOINING_NODE = (
+        "node init --id NODE_ID --genesis GENESIS_FILE --dir FOLDER --join JOIN_FILE"
+    )
     RUN_NODE = "node run --config NODE_TOML"
     RUN_JOINING_NODE = f"{RUN_NODE} --peers PEERS_FILE"
 

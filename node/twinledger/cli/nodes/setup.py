@@ -1,0 +1,78 @@
+"""`twinledger node setup`: from a signed genesis file or an admission to a node that can run."""
+
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.failures import storage_errors
+from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
+from twinledger.cli.shell.output import print_fields, print_json, wants_json
+from twinledger.files.signed_files import load_genesis_copies
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+
+
+@exampled_command(
+    example="""
+twinledger node setup plant genesis.json
+twinledger node setup plant genesis.json maker.signed.json insurer.signed.json
+twinledger node setup newcomer genesis.json --peers fresh.toml
+"""
+)
+@click.argument("folder", type=DIRECTORY)
+@click.argument("genesis_files", metavar="GENESIS_FILE...", type=FILE, nargs=-1, required=True)
+@click.option("--peers", type=FILE, help="For a newcomer: a profile from after its admission.")
+@click.option("--chain-id", metavar="HEX", help="Refuse every other chain.")
+@click.option("--key", type=FILE, help="The key for admin.toml, if it is not in the folder.")
+@listen_options
+@click.option("--listen-http", metavar="HOST:PORT", help="Serve health probes and metrics here.")
+def setup(
+    folder: Path,
+    genesis_files: tuple[Path, ...],
+    peers: Path | None,
+    chain_id: str | None,
+    key: Path | None,
+    listen_client: str | None,
+    listen_peer: str | None,
+    listen_http: str | None,
+) -> None:
+    """Makes the folder of `consortium join init` a node that is ready to run.
+
+    It writes node.toml, genesis.json, an empty data folder, and the profile admin.toml for your
+    commands. Give it the genesis file with all signatures, or the founders' signed copies, which it
+    merges.
+
+    The node listens at its public addresses if this machine has them, and otherwise at all of the
+    machine's addresses.
+    """
+    from twinledger.maintenance.node_setup import ADMIN_PROFILE, Listen, set_up_node
+
+    genesis = load_genesis_copies(genesis_files)
+    if chain_id is not None and chain_id.strip().lower() != genesis.chain_id.hex():
+        detail = f"its chain id is {genesis.chain_id.hex()}, not that of --chain-id"
+        raise LedgerError(Code.GENESIS_INVALID, detail)
+    with storage_errors():
+        node = set_up_node(
+            folder, genesis, peers, key, Listen(listen_client, listen_peer, listen_http)
+        )
+    listen, profile = node.settings.listen, folder / ADMIN_PROFILE
+    if wants_json():
+        about = {"node_id": node.settings.node.id, "chain_id": genesis.chain_id}
+        files = {"config": node.config, "profile": profile, "key": node.profile.key}
+        print_json({**about, **files, "listen": listen.model_dump()})
+        return
+    print_fields(
+        [
+            ("node", node.settings.node.id),
+            ("chain id", genesis.chain_id.hex()),
+            ("listens for peers", listen.peer),
+            ("listens for clients", listen.client),
+            ("genesis file", folder / "genesis.json"),
+            ("profile", profile if node.profile.key else f"{profile}, which names no key"),
+        ]
+    )
+    if chain_id is None:
+        click.echo("Confirm the chain id with the other members over another channel.")
+    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
