@@ -186,10 +186,11 @@ def test_two_founders_who_check_at_the_same_time_reach_each_other(tmp_path):
 
         def verdicts(node: NodeEntry) -> dict[str, str]:
             findings = check_node(devnet.process(node).config, None, bytes, WITHIN_S)
-            return {each.subject: each.verdict for each in findings}
+            return {each.subject: f"{each.verdict}: {each.text}" for each in findings}
 
         for each in threads.map(verdicts, devnet.layout.nodes):
-            assert (each["from peers"], "failed" in each.values()) == ("ok", False)
+            assert each["from peers"].startswith("ok")
+            assert [text for text in each.values() if text.startswith("failed")] == []
 
 
 def test_a_new_node_remembers_the_folders_that_the_environment_named(tmp_path, monkeypatch):

@@ -52,7 +52,7 @@ def probe(address: str, expected: Expected, own: Credential | None) -> Handshake
             tls.settimeout(_ANSWER_SECONDS)
             tls.do_handshake()
             return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))
-    except ssl.SSLEOFError:
+    except (ssl.SSLEOFError, ssl.SSLZeroReturnError):  # which one depends on the Python
         return Handshake(answered=False)
     except ssl.SSLError as error:  # with OpenSSL 3, older Pythons raise no SSLEOFError
         return Handshake(answered=error.reason != "UNEXPECTED_EOF_WHILE_READING")

@@ -4,6 +4,7 @@ import gc
 import select
 import socket
 import struct
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
@@ -140,6 +141,14 @@ async def test_a_closed_client_says_so(node: FakeNode, identity: Identity) -> No
         pass
     with refused(Code.BAD_REQUEST):
         await ledger.head()
+
+
+def test_a_tunnel_that_closes_without_an_answer_is_not_taken_for_plaintext() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as thread:
+        handshake = thread.submit(probe, f"127.0.0.1:{server.getsockname()[1]}", None, None)
+        with server.accept()[0] as accepted:
+            accepted.recv(1 << 16)
+        assert not handshake.result().answered
 
 
 def test_a_probe_that_is_reset_at_once_leaves_no_socket_open(monkeypatch) -> None:
