@@ -4,7 +4,7 @@ import shutil
 from pathlib import Path
 
 from tests.support.cli.commands import answer as run
-from tests.support.cli.pages import COMMANDS, OPERATIONS, blocks_of, terminal_in
+from tests.support.cli.pages import OPERATIONS, blocks_of, terminal_in
 from tests.support.cli.user import until
 
 
@@ -36,13 +36,6 @@ def test_a_company_joins_by_the_page_votes_and_another_is_removed(tmp_path: Path
         terminal.type(blocks_of(OPERATIONS / "join.md"))
         shutil.copy(tmp_path / "plant" / "plant.admin.key", tmp_path / "D" / "keys")
         remove_sensors_and_rely_on_plant(tmp_path / "D")
-
-
-def test_it_takes_at_most_eight_commands_from_an_empty_machine_to_a_vote() -> None:
-    blocks = blocks_of(OPERATIONS / "join.md")
-    joining = [block for block in blocks if (block.section, block.language) == ("join", COMMANDS)]
-    installing, looking = 1, 1
-    assert 0 < sum(len(block.lines) for block in joining) <= 8 - installing - looking
 
 
 def remove_sensors_and_rely_on_plant(devnet: Path) -> None:

@@ -55,8 +55,13 @@ GUIDES = [
 ALL = [FRONT_PAGE, *GUIDES, *sorted(DOCS.glob("stories/*.md")), *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
 """Pages that begin without the program, and so clone it and build an environment."""
-APART = [OPERATIONS / name for name in ("README.md", "join.md", "evidence.md")]
-"""The section that others do first, the page of test_join.py, and the one that needs a liar."""
+APART = [
+    OPERATIONS / "README.md",  # the section that others do first
+    OPERATIONS / "join.md",  # test_join.py
+    OPERATIONS / "evidence.md",  # needs a liar
+    OPERATIONS / "founding.md",  # test_companies.py
+    OPERATIONS / "tunnel.md",  # likewise
+]
 PRACTICE = "a-devnet-to-practise-on"
 LIAR = (str(Path(__file__).with_name("lying_witness_node.py")),)
 

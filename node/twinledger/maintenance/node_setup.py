@@ -41,6 +41,14 @@ class NodeSetup:
     config: Path
     settings: Configuration
     profile: Profile
+    record: Node
+
+    @property
+    def is_behind_proxy(self) -> bool:
+        """Whether it listens on loopback for callers who know it by another address."""
+        listen, record = self.settings.listen, self.record
+        ports = (listen.peer, record.peer_address), (listen.client, record.client_address)
+        return any(_is_loopback(local) and not _is_loopback(public) for local, public in ports)
 
 
 def set_up_node(
@@ -83,7 +91,7 @@ def set_up_node(
     text = config_text(record, addresses, lines, listen.http)
     config = write_node_folder(folder, genesis, record, text, files)
     profile.save(folder / ADMIN_PROFILE)
-    return NodeSetup(config, load(config), profile)
+    return NodeSetup(config, load(config), profile, record)
 
 
 def local_address(public: str) -> str:
@@ -92,9 +100,9 @@ def local_address(public: str) -> str:
     That is the address itself if this machine has it, and otherwise all of the machine's. A name is
     never used: it may resolve to loopback here, or to a router that forwards the port.
     """
-    host, port = host_and_port(public)
-    if names_loopback(host):
+    if _is_loopback(public):
         return public
+    host, port = host_and_port(public)
     try:
         family = socket.AF_INET6 if ipaddress.ip_address(host).version == 6 else socket.AF_INET  # noqa: PLR2004
         with socket.socket(family) as trial:
@@ -102,6 +110,10 @@ def local_address(public: str) -> str:
     except (ValueError, OSError):  # a name, or the address of another machine
         return f"{'[::]' if ':' in host else '0.0.0.0'}:{port}"  # noqa: S104
     return public
+
+
+def _is_loopback(address: str) -> bool:
+    return names_loopback(host_and_port(address)[0])
 
 
 def _require_unchanged(member: Member, genesis: Genesis) -> None:

@@ -36,7 +36,7 @@ import subprocess
 import sys
 import tempfile
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -164,22 +164,24 @@ def _framed(fragment: str, earlier: list[Block]) -> str:
 class Terminal:
     """One shell, in which the folder, the variables and the jobs last from block to block."""
 
-    def __init__(self, shell: "subprocess.Popen[str]", scratch: Path) -> None:
+    def __init__(self, shell: "subprocess.Popen[str]", scratch: Path, shares_ports: bool) -> None:
+        self.printed = ""
+        """The output of the last block."""
+        self._shares_ports = shares_ports
         self._shell = shell
         self._scratch = scratch
         self._addresses: dict[str, str] = {}
         self._count = 0
-        self._printed = ""
 
     def type(self, blocks: Iterable[Block]) -> None:
         """Types the blocks. Fails the test if a command fails or a promise is not kept."""
         for block in blocks:
             if block.language == OUTPUT:
-                assert block.is_in(self._printed), (
-                    f"the page promises:\n{block.text}\nbut this was printed:\n{self._printed}"
+                assert block.is_in(self.printed), (
+                    f"the page promises:\n{block.text}\nbut this was printed:\n{self.printed}"
                 )
             elif block.language not in SKIPPED:
-                self._printed = self._run(block)
+                self.printed = self._run(block)
 
     def _run(self, block: Block) -> str:
         assert self._shell.stdin
@@ -187,7 +189,7 @@ class Terminal:
         # New files for each block, since a job of an earlier one may still write to its own.
         self._count += 1
         source, output = (self._scratch / f"{name}-{self._count}" for name in ("block", "output"))
-        text = _ADDRESS.sub(self._address, block.text)
+        text = _ADDRESS.sub(self._address, block.text) if self._shares_ports else block.text
         source.write_text(_REPOSITORY.sub(lambda _: shlex.quote(str(ROOT)), text))
         reader = {COMMANDS: "source", PROGRAM: "python"}[block.language]
         self._shell.stdin.write(f"{reader} '{source}' </dev/null >>'{output}' 2>&1; echo done\n")
@@ -204,18 +206,23 @@ class Terminal:
 
 
 @contextmanager
-def terminal_in(folder: Path, *, installed: bool = True) -> Iterator[Terminal]:
+def terminal_in(
+    folder: Path, *, installed: bool = True, on: Sequence[str] = ()
+) -> Iterator[Terminal]:
     """Opens a shell in a folder; afterwards ends its jobs and the devnets that it left running.
 
     Args:
         folder: The working directory.
         installed: Whether the program is on the path, as after docs/operations/install.md.
+        on: The words that run a program on another machine, where addresses stay as they are.
     """
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        if on:
+            scratch.chmod(0o1777)
         stack.callback(_take_devnets_down, folder)
         shell = subprocess.Popen(
-            ["bash", "-e", "-o", "pipefail"],
+            [*on, "bash", "-e", "-o", "pipefail"],
             cwd=folder,
             env=_environment(installed),
             stdin=subprocess.PIPE,
@@ -227,7 +234,7 @@ def terminal_in(folder: Path, *, installed: bool = True) -> Iterator[Terminal]:
         stack.callback(_end_group, shell.pid)
         assert shell.stdin
         shell.stdin.write("""trap 'echo "Exit code $? of: $BASH_COMMAND" >&2' ERR\n""")
-        yield Terminal(shell, scratch)
+        yield Terminal(shell, scratch, shares_ports=not on)
 
 
 def _environment(installed: bool) -> dict[str, str]:

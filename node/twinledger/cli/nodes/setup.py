@@ -73,6 +73,11 @@ def setup(
             ("profile", profile if node.profile.key else f"{profile}, which names no key"),
         ]
     )
+    if node.is_behind_proxy:
+        click.echo(
+            "Behind a tunnel or a proxy all callers share one address, so one that floods the node"
+            " blocks them all. Let only the members' addresses in (docs/operations/tunnel.md)."
+        )
     if chain_id is None:
         click.echo("Confirm the chain id with the other members over another channel.")
     click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
