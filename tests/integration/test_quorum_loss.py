@@ -257,3 +257,6 @@ def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(
     until_all_agree(profile, tmp_path, MEMBERS)
     status = answer("node", "status", "--config", fresh["utility"].config, *new)
     assert [warning for warning in status["warnings"] if "signs no heads" in warning] == []
+    for member in MEMBERS:
+        asking = "node", "status", "--config", fresh[member].config, *new
+        until(lambda words=asking: answer(*words)["ready"], f"{member} to be ready")

@@ -86,6 +86,7 @@ async def story_of_a_new_node(tmp_path: Path, blocks: int) -> None:
         log = late.live.resources.stores.log
         assert log.oldest > EVERY, "it began at a snapshot and not at genesis"
         await eventually(lambda: late.height == first.height)
+        await eventually(lambda: not late.live.ports.health.reasons())
         check_proofs(late, first)
         await serves(late, chain, log.oldest)
 

@@ -2,8 +2,10 @@
 
 import asyncio
 import json
+from functools import partial
 from pathlib import Path
 
+from tests.support.cli.commands import answer
 from tests.support.cli.user import until
 from tests.support.nodes.accounts import WITHIN_S, same_head
 from tests.support.releases.programs import ROOT, Program, program
@@ -39,6 +41,11 @@ async def read_together(devnet: Devnet, node: str) -> None:
             assert [twin.id async for twin in ledger.twins.list()] == sorted(CALLERS)
 
 
+def is_ready_and_reached(devnet: Devnet, node: str) -> bool:
+    status = answer("node", "status", "--node", node, "--devnet", devnet.layout.path)
+    return status["ready"] and all(peer["reaches_node"] for peer in status["peers"])
+
+
 def nodes_of(sources: Path, devnet: Devnet) -> int:
     environments = (
         Path(f"/proc/{devnet.process(node).pid}/environ").read_text()
@@ -62,6 +69,7 @@ def test_nodes_are_upgraded_one_by_one_and_no_call_of_a_released_client_fails(re
                 old.run(f"node drain --node {node.name} --timeout {WITHIN_S}")
                 new.run(f"devnet restart {node.name} --dir D")
                 go_on(old)
+                until(partial(is_ready_and_reached, devnet, node.name), "the new node's readiness")
             assert nodes_of(release, devnet) == 0
             done, errors = old.call("stop_load")
             assert not errors
