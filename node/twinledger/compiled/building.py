@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import platform
 import shlex
 import shutil
 import subprocess
@@ -38,10 +39,12 @@ _MYPY_OPTIONS: Final = (
 # CFLAGS is ignored, and these override any options in CC. With -ffast-math the compiler would drop
 # the checks for NaN, and the linker would make the whole process treat tiny doubles as zeros.
 # Without contraction a multiplication and an addition are rounded separately, as in Python.
+# Some distributions' compilers assume a recent processor, and a wheel or an image may run on any.
 _C_OPTIONS: Final = (
     *("-O1", "-g0", "-w", "-DNDEBUG", "-fPIC", "-fvisibility=hidden"),
     *("-fwrapv", "-fno-strict-aliasing"),
     *("-fno-fast-math", "-fno-unsafe-math-optimizations", "-ffp-contract=off"),
+    *(("-march=x86-64",) if platform.machine() == "x86_64" else ()),
 )
 _LINK_OPTIONS: Final = (
     ("-bundle", "-undefined", "dynamic_lookup") if sys.platform == "darwin" else ("-shared",)

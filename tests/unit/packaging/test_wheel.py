@@ -1,15 +1,11 @@
 """The wheel and its dependencies: it must be enough for an auditor who installs no server."""
 
-import fcntl
-import os
 import shlex
 import shutil
 import subprocess
 import sys
 import tomllib
 import zipfile
-from collections.abc import Callable
-from dataclasses import dataclass
 from email import message_from_bytes
 from functools import partial
 from pathlib import Path
@@ -17,6 +13,7 @@ from pathlib import Path
 import pytest
 
 import twinledger
+from tests.support.installations import Installation, made_once, without_settings
 from tests.support.proofs.cases import Case, cases
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -27,49 +24,11 @@ PARTS = {
 }
 
 
-def without_settings() -> dict[str, str]:
-    """Returns the environment of a user: nothing of the checkout may be used by accident."""
-    ours = ("PYTHONPATH", "TWINLEDGER_COMPILE", "TWINLEDGER_INTERPRETED")
-    return {key: value for key, value in os.environ.items() if key not in ours}
-
-
-@dataclass(frozen=True)
-class BareInstall:
-    """A fresh environment that holds the wheel and what its base needs, nothing more."""
-
-    programs: Path
-
-    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
-        program, *arguments = command
-        return subprocess.run(
-            [self.programs / program, *arguments],
-            cwd=self.programs,
-            env=without_settings(),
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-
-
 def run(*command: str | Path) -> None:
     done = subprocess.run(
         command, cwd=ROOT, env=without_settings(), capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
-
-
-def made_once(factory: pytest.TempPathFactory, name: str, make: Callable[[Path], None]) -> Path:
-    """Returns a folder that the first worker creates while the others wait."""
-    ours = factory.getbasetemp()
-    base = ours.parent if "PYTEST_XDIST_WORKER" in os.environ else ours
-    folder, done = base / name, base / f"{name}.made"
-    with (base / f"{name}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not done.exists():
-            make(folder)
-            done.touch()
-    return folder
 
 
 def build_wheel(folder: Path) -> None:
@@ -91,8 +50,9 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def bare(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> BareInstall:
-    return BareInstall(made_once(tmp_path_factory, "bare", partial(install, wheel)) / "bin")
+def bare(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Installation:
+    """A fresh environment that holds the wheel and what its base needs, nothing more."""
+    return Installation(made_once(tmp_path_factory, "bare", partial(install, wheel)) / "bin")
 
 
 def test_twinledger_is_a_namespace_package() -> None:
@@ -118,7 +78,7 @@ def test_the_wheel_holds_every_part_and_its_type_marker(wheel: Path) -> None:
 
 
 def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
-    wheel: Path, bare: BareInstall
+    wheel: Path, bare: Installation
 ) -> None:
     assert wheel.name.endswith("-py3-none-any.whl")
     assert "interpreted (nothing was compiled" in bare.run("twinledger", "--version").stdout
@@ -127,31 +87,22 @@ def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
 @pytest.mark.full
 @pytest.mark.timeout(900)
 def test_the_source_archive_installs_compiled_nodes_whose_proof_the_bare_wheel_verifies(
-    wheel: Path, bare: BareInstall, tmp_path: Path
+    wheel: Path, bare: Installation, tmp_path: Path
 ) -> None:
     (archive,) = wheel.parent.glob("*.tar.gz")
     install(f"{archive}[node]", tmp_path / "venv")
-    installed = BareInstall(tmp_path / "venv" / "bin")
-    devnet, proof = str(tmp_path / "D"), str(tmp_path / "pump.proof")
-
-    def twinledger(*arguments: str) -> str:
-        done = installed.run("twinledger", *arguments)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    assert twinledger("--version").endswith("compiled\n")
-    try:
-        twinledger("devnet", "up", "--nodes", "3", "--dir", devnet, "--detach")
-        twinledger("twin", "create", "pump-7", "flow=12.5", "--devnet", devnet)
-        twinledger("twin", "prove", "pump-7", "--out", proof, "--devnet", devnet)
-    finally:
-        twinledger("devnet", "down", "--dir", devnet)
+    installed = Installation(tmp_path / "venv" / "bin")
+    proof = str(tmp_path / "pump.proof")
+    assert installed.twinledger("--version").endswith("compiled\n")
+    with installed.devnet(tmp_path / "D") as devnet:
+        installed.twinledger("twin", "create", "pump-7", "flow=12.5", "--devnet", devnet)
+        installed.twinledger("twin", "prove", "pump-7", "--out", proof, "--devnet", devnet)
     chain_id = tomllib.loads(Path(devnet, "profile.toml").read_text())["chain_id"]
     verified = bare.run("twinledger", "verify", proof, "--chain-id", chain_id)
     assert (verified.returncode, "12.5" in verified.stdout) == (0, True), verified.stderr
 
 
-def test_help_needs_no_extra(bare: BareInstall) -> None:
+def test_help_needs_no_extra(bare: Installation) -> None:
     done = bare.run("twinledger", "--help")
     assert done.returncode == 0, done.stderr
     assert "Usage: twinledger" in done.stdout
@@ -165,7 +116,7 @@ def test_help_needs_no_extra(bare: BareInstall) -> None:
     ],
 )
 def test_a_verb_that_needs_an_extra_says_which(
-    bare: BareInstall, verb: tuple[str, ...], extra: str
+    bare: Installation, verb: tuple[str, ...], extra: str
 ) -> None:
     done = bare.run("twinledger", *verb)
     assert done.returncode != 0
@@ -174,7 +125,7 @@ def test_a_verb_that_needs_an_extra_says_which(
 
 
 def test_the_command_for_a_missing_extra_names_its_libraries_and_this_python(
-    bare: BareInstall,
+    bare: Installation,
 ) -> None:
     python, *words = shlex.split(advised_command(bare, "twin", "--help"))
     assert Path(python).parent == bare.programs
@@ -190,13 +141,13 @@ def test_the_command_for_a_missing_extra_works_as_typed_when_the_wheel_is_gone(
     copy = Path(shutil.copy(wheel, tmp_path))
     install(copy, tmp_path / "an environment", with_pip=True)
     copy.unlink()
-    installed = BareInstall(tmp_path / "an environment" / "bin")
+    installed = Installation(tmp_path / "an environment" / "bin")
     run("bash", "-c", advised_command(installed, "twin", "--help"))
     done = installed.run("twinledger", "twin", "--help")
     assert done.returncode == 0, done.stderr
 
 
-def advised_command(installed: BareInstall, *verb: str) -> str:
+def advised_command(installed: Installation, *verb: str) -> str:
     return installed.run("twinledger", *verb).stderr.split("`")[1]
 
 
@@ -215,7 +166,7 @@ BUNDLES = [
 
 @pytest.mark.parametrize("case", BUNDLES, ids=lambda case: case.name)
 def test_a_proof_is_verified_by_the_base_alone(
-    bare: BareInstall, case: Case, tmp_path: Path
+    bare: Installation, case: Case, tmp_path: Path
 ) -> None:
     assert case.chain_id is not None
     (tmp_path / "a.proof").write_bytes(case.raw)
@@ -226,8 +177,7 @@ def test_a_proof_is_verified_by_the_base_alone(
     assert "Proven statement" in (tmp_path / "a.html").read_text(encoding="utf-8")
 
 
-def test_the_base_install_includes_no_server_library(bare: BareInstall) -> None:
-    names = "from importlib.metadata import *; print(*(each.name for each in distributions()))"
-    installed = set(bare.run("python", "-c", names).stdout.lower().split())
+def test_the_base_install_includes_no_server_library(bare: Installation) -> None:
+    installed = bare.packages()
     assert {"twinledger", "pynacl", "protobuf", "click"} <= installed
     assert installed.isdisjoint({"grpcio", "plyvel", "networkx", "pydantic", "wntr"})
