@@ -59,13 +59,14 @@ def test_every_service_unit_gives_up_its_privileges() -> None:
 
 BY_NAME = re.compile(
     r"\b(?:(?:pip3?|pipx|uv|poetry)(?: tool)? (?:install|add|run|download)|uvx)\b[^`\n#]*?"
-    r"[\s'\"]twinledger(?![\w/-])"
+    r"[\s'\"]twinledger(?![\w/-]|\[[\w,-]+\] @ git\+)"
 )
-"""A command that would fetch whatever a package index has under our name."""
+"""A command that would fetch whatever a package index has under our name; a git URL does not."""
 
 
 def test_nothing_advises_installing_by_a_name_that_a_stranger_could_take() -> None:
     assert BY_NAME.search("python -m pip install --upgrade 'twinledger[node]'")
+    assert not BY_NAME.search("pip install 'twinledger[node] @ git+file://localhost/source'")
     sources = [file for root in SOURCES[1:] for file in root.rglob("*.py")]
     scripts = [file for file in (ROOT / "scripts").iterdir() if file.is_file()]
     files = [*PAGES, *sources, *scripts, *DOCS.rglob("*.py")]
