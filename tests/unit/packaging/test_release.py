@@ -68,6 +68,7 @@ def test_a_release_is_refused_unless_it_would_hold_one_commit_and_nothing_else(
     assert refusal in output
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("compiler", "reason"),
     [
