@@ -11,7 +11,12 @@ from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
-from twinledger.client.connection.failures import RETRYABLE, TLS_MISCONFIGURED, cancel_and_wait
+from twinledger.client.connection.failures import (
+    RETRYABLE,
+    TLS_MISCONFIGURED,
+    NotSigned,
+    cancel_and_wait,
+)
 from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.client.connection.nodes import (
     Endpoint,
@@ -267,6 +272,8 @@ class _Connector:
             try:
                 await self._session.nodes.return_to_original()
                 await self._refresh_head()
+            except NotSigned as error:
+                _logger.warning("cannot ask for the newest head: %s", error.message)
             except LedgerError as error:
                 # No read is waiting for this error, and other nodes may have a valid head.
                 _logger.warning("refused a node's head: %s", error.message)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.nodes import Nodes, RemoteNode
 from twinledger.ledger.errors import summary_of
 
@@ -40,6 +41,8 @@ async def ask_all(
         for node in alternatives:
             try:
                 height, answer = await read(node, deadline.remaining)
+            except NotSigned:
+                raise
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 _logger.debug("%s gave no valid answer: %s", node.endpoint, summary_of(error))
                 continue

@@ -24,6 +24,7 @@ from twinledger.client.connection.failures import (
     NoEffect,
     NotAccepted,
     NotReached,
+    NotSigned,
     Unconfirmed,
     cancel_and_wait,
     from_answer,
@@ -41,6 +42,7 @@ LATE_SECONDS: Final = 2.0
 load only when something is wrong, and never more than one extra node per request."""
 
 _AT_ONCE: Final = 2
+_SLOW_SIGNING_SECONDS: Final = 0.1
 
 _PAUSE_SECONDS_MIN: Final = 0.05
 _PAUSE_SECONDS_MAX: Final = 1.0
@@ -160,7 +162,7 @@ class Refusals:
             LedgerError: the failure, if retrying cannot help and enough members gave the same
                 refusal.
         """
-        if isinstance(failure, KeptOut) and failure.is_final:
+        if isinstance(failure, NotSigned) or (isinstance(failure, KeptOut) and failure.is_final):
             raise failure
         if failure.code in RETRYABLE:
             self._undecided.add(node.address)
@@ -308,12 +310,21 @@ class Attempts:
         self, tries: Mapping[asyncio.Task[Answer], RemoteNode], seconds: float
     ) -> Collection[asyncio.Task[Answer]]:
         """Waits for attempts to end and returns them; returns none if all are late."""
-        ended, _ = await asyncio.wait(tries, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-        if not ended:
-            # Demote the late nodes, so that other calls do not try them first.
-            for late in tries.values():
-                self._nodes.demote(late)
-        return ended
+        while True:
+            signing_before = self._nodes.signing_seconds
+            ended, _ = await asyncio.wait(
+                tries, timeout=seconds, return_when=asyncio.FIRST_COMPLETED
+            )
+            if ended:
+                return ended
+            # Waiting for our own key makes no node late, and another node would need another token.
+            seconds = min(self._nodes.signing_seconds - signing_before, self._deadline.remaining)
+            if seconds < _SLOW_SIGNING_SECONDS:
+                break
+        # Demote the late nodes, so that other calls do not try them first.
+        for late in tries.values():
+            self._nodes.demote(late)
+        return ()
 
     async def _failed(
         self, node: RemoteNode, failure: LedgerError, others: Collection[asyncio.Task[Answer]]

@@ -4,7 +4,8 @@
 
     LedgerError              has a code from the catalogue; the base of all below
     |-- NotAccepted          the node refused the request
-    |   `-- NotReached       no connection was made, so the node never saw the request
+    |   |-- NotReached       no connection was made, so the node never saw the request
+    |   `-- NotSigned        the caller's own key did not sign the call's token, so none was made
     |-- Unconfirmed          too few nodes refused, and the others were busy
     |-- NoEffect             the transaction has no effect and never will
     |   |-- Rejected         it is in a block, without effect; carries the receipt
@@ -120,6 +121,10 @@ class NotAccepted(LedgerError):  # noqa: N818 - it is a state of the request
     """
 
     messages_read: int | None = None
+
+
+class NotSigned(NotAccepted):
+    """The caller's key failed. Asking another node cannot help, and no node can claim this."""
 
 
 class NotReached(NotAccepted):

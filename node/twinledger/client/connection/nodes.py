@@ -171,6 +171,11 @@ class Nodes:
         return tuple(self._endpoints)
 
     @property
+    def signing_seconds(self) -> float:
+        """The time that signing tokens for these nodes has taken, which is no node's delay."""
+        return self._tokens.signing_seconds
+
+    @property
     def current(self) -> RemoteNode:
         """The node to use now.
 

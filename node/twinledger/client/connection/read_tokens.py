@@ -8,7 +8,9 @@ from typing import Any, Final
 
 import grpc.aio
 
+from twinledger.client.connection.failures import NotSigned
 from twinledger.credentials.identity import Identity
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import BOOTSTRAP_METHOD, METADATA_KEY, make_token
 
 _RENEW_SECONDS: Final = 20.0
@@ -30,10 +32,12 @@ class ReadTokens:
     Attributes:
         identity: The caller; None for an anonymous client, which no node answers.
         chain_id: The chain's id, 32 bytes; empty until it is known.
+        signing_seconds: The time that signing tokens has taken; a key may wait for a person.
     """
 
     identity: Identity | None
     chain_id: bytes = b""
+    signing_seconds: float = field(default=0.0, init=False)
     _cache: dict[tuple[str, str], tuple[float, Metadata]] = field(default_factory=dict)
 
     def learn_chain(self, chain_id: bytes) -> None:
@@ -42,7 +46,11 @@ class ReadTokens:
         self._cache.clear()
 
     def metadata(self, node: str, method: str) -> Metadata:
-        """Returns the gRPC metadata for a call of `method` at `node`."""
+        """Returns the gRPC metadata for a call of `method` at `node`.
+
+        Raises:
+            NotSigned: the key failed.
+        """
         if self.identity is None:
             return ()
         now = time.monotonic()
@@ -55,8 +63,15 @@ class ReadTokens:
     def _make(self, identity: Identity, node: str, method: str) -> bytes:
         # A client learns and checks the chain with GetConsortium, so that token names none.
         chain_id = b"" if method == BOOTSTRAP_METHOD else self.chain_id
-        now_us = time.time_ns() // 1000
-        return make_token(identity.key, identity.name, chain_id, node, method, now_us)
+        now_us, started_at = time.time_ns() // 1000, time.monotonic()
+        try:
+            return make_token(identity.key, identity.name, chain_id, node, method, now_us)
+        except LedgerError as error:
+            raise NotSigned(error.code, error.detail) from error
+        except Exception as error:  # a program's own signer may raise anything
+            raise NotSigned(Code.KEY_UNAVAILABLE, repr(error)) from error
+        finally:
+            self.signing_seconds += time.monotonic() - started_at
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,12 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import Deadline, Pauses
-from twinledger.client.connection.failures import RETRYABLE, end_if_cancelled, from_answer
+from twinledger.client.connection.failures import (
+    RETRYABLE,
+    NotSigned,
+    end_if_cancelled,
+    from_answer,
+)
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
@@ -65,8 +70,14 @@ class Holders:
         return bool(self.own) and self.member(node) == self.own
 
     def failure(self, node: RemoteNode, error: Exception) -> LedgerError:
-        """Converts the error of a call, naming a node that sent something false."""
+        """Converts the error of a call, naming a node that sent something false.
+
+        Raises:
+            NotSigned: the error itself, since it is not the node's.
+        """
         end_if_cancelled()
+        if isinstance(error, NotSigned):
+            raise error
         if isinstance(error, TimeoutError):
             return LedgerError(Code.CONNECTION_LOST, f"{node.endpoint} stopped answering")
         failure = from_answer(error, node.address)

@@ -70,6 +70,25 @@ CLIENT: dict[Code, Entry] = {
         f"with {Step.UNDO_DRAIN}.",
         STATE,
     ),
+    Code.KEY_UNAVAILABLE: Entry(
+        "The agent or device that holds your key cannot sign",
+        "No node is at fault. Start or unlock ssh-agent and add the key, or connect the PKCS#11"
+        " token; see docs/operations/keys.md.",
+        STATE,
+        waiting_helps=True,
+    ),
+    Code.KEY_UNSUITABLE: Entry(
+        "This key cannot be used for an identity",
+        "Name exactly one Ed25519 key, and give each identity its own; see"
+        " docs/operations/keys.md.",
+        INVALID,
+    ),
+    Code.PIN_REFUSED: Entry(
+        "The PKCS#11 token was not unlocked",
+        "Check the PIN before you try again, because a few wrong ones lock a token. It comes from"
+        " TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, or else from a prompt.",
+        STATE,
+    ),
 }
 
 EXCHANGE: dict[Code, Entry] = {
