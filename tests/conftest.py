@@ -58,6 +58,8 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(20_000)  # a worker holds every module, which makes collections expensive
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
+    for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE"):  # the developer's own keys
+        os.environ.pop(name, None)
     # Imports keep a journal there.
     state = tempfile.TemporaryDirectory(prefix="twinledger-state-")
     config.add_cleanup(state.cleanup)

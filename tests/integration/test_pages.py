@@ -24,6 +24,7 @@ from tests.support.cli.pages import (
 )
 from tests.support.nodes.accounts import WITHIN_S, same_head
 from tests.support.nodes.devnets import talking_to
+from tests.support.servers.key_holders import require_programs
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
@@ -99,6 +100,8 @@ def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
     blocks = blocks_of(page)
     if any("mosquitto_pub" in each.text for each in blocks) and not shutil.which("mosquitto_pub"):
         pytest.skip("Mosquitto is not installed: sudo apt-get install mosquitto mosquitto-clients")
+    if page.name == "keys.md":
+        require_programs("ssh-agent", "softhsm2-util", "pkcs11-tool")
     with terminal_in(tmp_path) as terminal:
         terminal.type(blocks)
         if any(block.section == PRACTICE for block in blocks):

@@ -4,10 +4,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from twinledger.arguments.checking import checked_fields, checked_methods
+from twinledger.credentials.external.key import ExternalKey
+from twinledger.credentials.external.reference import KeyReference
 from twinledger.credentials.key_files import (
     AskPassphrase,
+    KeyFile,
     passphrase_of_environment,
-    read_signing_key,
+    signing_key_in,
     stored_signing_key,
     unusable,
     write_key,
@@ -61,19 +64,25 @@ class Identity:
     def load(
         cls, path: str | Path, passphrase: AskPassphrase = passphrase_of_environment
     ) -> "Identity":
-        """Reads a key file.
+        """Reads a key file, which holds the key or refers to one in ssh-agent or a PKCS#11 token.
 
         Args:
             path: The file.
-            passphrase: Gets the passphrase when the file is sealed; by default from
+            passphrase: Gets the passphrase of a sealed file, or a token's PIN; by default from
                 TWINLEDGER_PASSPHRASE or the file that TWINLEDGER_PASSPHRASE_FILE names.
 
         Raises:
             LedgerError: KEY_EXPOSED when others can read the file, KEY_LOCKED when the passphrase
-                is missing or wrong; CONFIG_INVALID, naming the file and what is wrong with it.
+                is missing or wrong; CONFIG_INVALID, naming the file and what is wrong with it;
+                KEY_UNAVAILABLE, KEY_UNSUITABLE or PIN_REFUSED from an agent or a token.
         """
         path = Path(path)
-        name, key = read_signing_key(path, Purpose.IDENTITY, passphrase)
+        file = KeyFile.read(path)
+        key: MessageSigner
+        if reference := KeyReference.of(file):
+            name, key = reference.name, reference.open(path, passphrase)
+        else:
+            name, key = signing_key_in(file, Purpose.IDENTITY, passphrase)
         try:
             return cls(names.identity(name), key)
         except LedgerError as error:
@@ -81,6 +90,8 @@ class Identity:
 
     def save(self, path: str | Path, passphrase: bytes | None = None) -> None:
         """Writes a key file that only its owner can read; never overwrites a file.
+
+        For a key in ssh-agent or a PKCS#11 token, the file only refers to it.
 
         Args:
             path: The file.
@@ -91,6 +102,9 @@ class Identity:
                 held elsewhere and cannot be exported.
         """
         path = Path(path)
-        if not isinstance(self.key, SigningKey):
+        if isinstance(self.key, SigningKey):
+            write_key(path, stored_signing_key(Purpose.IDENTITY, self.name, self.key), passphrase)
+        elif isinstance(self.key, ExternalKey) and passphrase is None:
+            KeyReference(self.name, self.public_key, self.key.location).write(path)
+        else:
             raise unusable(path, "this key is kept elsewhere and cannot be written down")
-        write_key(path, stored_signing_key(Purpose.IDENTITY, self.name, self.key), passphrase)

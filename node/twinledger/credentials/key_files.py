@@ -8,6 +8,7 @@ environment or a prompt, never from a command-line argument, which every user ca
 import os
 import stat
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -26,6 +27,38 @@ AskPassphrase: TypeAlias = Callable[[Path], bytes]
 """Gets the passphrase of a key file, or raises KEY_LOCKED."""
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class KeyFile:
+    """A file's bytes and permissions, read once: it may be a pipe, or be replaced meanwhile."""
+
+    path: Path
+    raw: bytes
+    status: os.stat_result
+
+    @classmethod
+    def read(cls, path: Path) -> "KeyFile":
+        """Reads the file, or raises CONFIG_INVALID."""
+        try:
+            with path.open("rb") as file:
+                return cls(path, file.read(_FILE_BYTES_MAX), os.fstat(file.fileno()))
+        except OSError as error:
+            raise unusable(path, error.strerror or str(error)) from error
+
+    def secret(self) -> bytes:
+        """Returns the bytes, or raises KEY_EXPOSED if other users can read them."""
+        mode = stat.S_IMODE(self.status.st_mode)
+        if mode & 0o077 and not _is_mounted_secret(self.status):
+            raise LedgerError(Code.KEY_EXPOSED, f"the mode of {self.path} is {mode:04o}")
+        return self.raw
+
+    def secret_text(self) -> str:
+        """Returns `secret` as text, or raises CONFIG_INVALID."""
+        try:
+            return plain_text(self.secret()).decode()
+        except UnicodeDecodeError as error:
+            raise unusable(self.path, "it is not UTF-8") from error
+
+
 def passphrase_of_environment(path: Path) -> bytes:
     """Returns TWINLEDGER_PASSPHRASE, or the content of the file TWINLEDGER_PASSPHRASE_FILE.
 
@@ -36,7 +69,7 @@ def passphrase_of_environment(path: Path) -> bytes:
     if text := os.environ.get(VARIABLE):
         return text.encode()
     if name := os.environ.get(FILE_VARIABLE):
-        if text := _read_text(Path(name)).rstrip("\n"):
+        if text := KeyFile.read(Path(name)).secret_text().rstrip("\n"):
             return text.encode()
         # With an empty passphrase the user would wrongly believe that the key is protected.
         raise LedgerError(Code.KEY_LOCKED, f"{path}: {name} holds no passphrase")
@@ -51,7 +84,10 @@ def read_key(
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming the file and what is wrong.
     """
-    stored = read_public(path, purpose)
+    return _unsealed(path, read_public(path, purpose), ask)
+
+
+def _unsealed(path: Path, stored: StoredKey, ask: AskPassphrase) -> StoredKey:
     if stored.seal is None:
         return stored
     passphrase = ask(path)
@@ -68,7 +104,7 @@ def _opened(stored: StoredKey, passphrase: bytes) -> StoredKey:
         return stored.opened(passphrase)
     except LedgerError:
         name = None if os.environ.get(VARIABLE) else os.environ.get(FILE_VARIABLE)
-        verbatim = _read_private(Path(name)).rstrip(b"\r\n") if name else b""
+        verbatim = KeyFile.read(Path(name)).secret().rstrip(b"\r\n") if name else b""
         if verbatim in (b"", passphrase):
             raise
         return stored.opened(verbatim)
@@ -80,8 +116,13 @@ def read_public(path: Path, purpose: Purpose) -> StoredKey:
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming the file and what is wrong.
     """
+    return _decoded(KeyFile.read(path), purpose)
+
+
+def _decoded(file: KeyFile, purpose: Purpose) -> StoredKey:
+    path = file.path
     try:
-        stored = StoredKey.decode(_read_text(path))
+        stored = StoredKey.decode(file.secret_text())
     except LedgerError as error:
         if error.code is not Code.CONFIG_INVALID or str(path) in error.detail:
             raise
@@ -99,7 +140,13 @@ def read_signing_key(
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming the file and what is wrong.
     """
-    stored = read_key(path, purpose, ask)
+    return signing_key_in(KeyFile.read(path), purpose, ask)
+
+
+def signing_key_in(file: KeyFile, purpose: Purpose, ask: AskPassphrase) -> tuple[str, SigningKey]:
+    """Does the same for a file that has been read."""
+    path = file.path
+    stored = _unsealed(path, _decoded(file, purpose), ask)
     try:
         key = SigningKey.load(stored.private_key)
     except LedgerError as error:
@@ -120,7 +167,11 @@ def write_key(path: Path, key: StoredKey, passphrase: bytes | None = None) -> No
     Raises:
         LedgerError: CONFIG_INVALID when the file exists or cannot be written.
     """
-    text = (key if passphrase is None else key.sealed(passphrase)).encode()
+    write_key_text(path, (key if passphrase is None else key.sealed(passphrase)).encode())
+
+
+def write_key_text(path: Path, text: str) -> None:
+    """Does the same for a file's text."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         durable.create(path, text.encode(), _FILE_MODE)
@@ -135,19 +186,6 @@ def unusable(path: Path, why: str) -> LedgerError:
     return LedgerError(Code.CONFIG_INVALID, f"key file {path}: {why.rstrip('.')}")
 
 
-def _read_private(path: Path) -> bytes:
-    try:
-        with path.open("rb") as file:
-            status = os.fstat(file.fileno())
-            raw = file.read(_FILE_BYTES_MAX)
-    except OSError as error:
-        raise unusable(path, error.strerror or str(error)) from error
-    mode = stat.S_IMODE(status.st_mode)
-    if mode & 0o077 and not _is_mounted_secret(status):
-        raise LedgerError(Code.KEY_EXPOSED, f"the mode of {path} is {mode:04o}")
-    return raw
-
-
 def _is_mounted_secret(status: os.stat_result) -> bool:
     """Returns whether a file is read-only to this process, and shared only with a group of its own.
 
@@ -155,13 +193,6 @@ def _is_mounted_secret(status: os.stat_result) -> bool:
     """
     forbidden = 0o037 | (stat.S_IWUSR if status.st_uid == os.geteuid() else 0)
     return not status.st_mode & forbidden and status.st_gid in (os.getegid(), *os.getgroups())
-
-
-def _read_text(path: Path) -> str:
-    try:
-        return plain_text(_read_private(path)).decode()
-    except UnicodeDecodeError as error:
-        raise unusable(path, "it is not UTF-8") from error
 
 
 class AskOnce:

@@ -5,19 +5,15 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
-from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
-from twinledger.client import (
-    Identity,
-    IdentityRecord,
-    Ledger,
-    TransactionReceipt,
-)
+from twinledger.client import IdentityRecord, Ledger, TransactionReceipt
+from twinledger.credentials.external.key import ExternalKey
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
 from twinledger.ledger.roles import Role
@@ -78,7 +74,7 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     metavar="TIME",
     help="The end of its validity.",
 )
-@sealed_option
+@key_source_options
 @writing_options
 def add(
     name: str,
@@ -88,17 +84,18 @@ def add(
     out: Path | None,
     valid_from: int,
     valid_until: int,
-    sealed: bool,
+    source: KeySource,
     connection: Connection,
 ) -> None:
     """Registers a person or device, so that it can sign for its member.
 
     Without --public-key a key is created: in the devnet's keys folder, where `--as` finds it, or in
-    the file that --out names. On a devnet the member's own admin signs, unless --as names another
-    identity. The period of validity goes by the ledger's time.
+    the file that --out names. With --ssh-agent or --pkcs11 that file only refers to a key. On a
+    devnet the member's own admin signs, unless --as names another identity. The period of validity
+    goes by the ledger's time.
     """
     if public_key is not None:
-        _check_public_key_options(role, key_proof, out)
+        _check_public_key_options(role, key_proof, out, source)
     out = out or connection.key_file(name)
     if public_key is None and out is None:
         raise click.UsageError("name --public-key, or --out to make a key")
@@ -106,8 +103,7 @@ def add(
     proof = hex_bytes(key_proof, SIGNATURE_SIZE, "--key-proof") if key_proof else b""
     key = hex_bytes(public_key, PUBLIC_KEY_SIZE, "--public-key") if public_key else None
     if key is None and out is not None:
-        created = Identity.generate(name)
-        created.save(out, new_passphrase(out, sealed))
+        created = source.write(name, out, connection.signers)
         key, proof = created.public_key, created.key_proof
 
     async def work(ledger: Ledger) -> TransactionReceipt:
@@ -134,13 +130,17 @@ def add(
     else:
         click.echo(f"Admitted {name} as {role} in block {receipt.height}.")
         if public_key is None:
-            click.echo(f"Its key is in {out}.")
+            click.echo(f"Its key is {source.describe(out)}.")
 
 
-def _check_public_key_options(role: str, key_proof: str | None, out: Path | None) -> None:
+def _check_public_key_options(
+    role: str, key_proof: str | None, out: Path | None, source: KeySource
+) -> None:
     """Refuses options that are missing or contradictory with --public-key."""
     if out is not None:
         raise click.UsageError("--public-key says that there is a key; --out makes one")
+    if source.is_external:
+        raise click.UsageError("name the key by --public-key, or by --ssh-agent or --pkcs11")
     if Role[role.upper()] is Role.ADMIN and key_proof is None:
         raise click.UsageError("an admin's --public-key needs its --key-proof: keygen shows both")
 
@@ -192,21 +192,40 @@ def revoke(name: str, connection: Connection) -> None:
     print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
 
 
-@identity.command(example="twinledger identity rotate utility/admin --out new.key --devnet D")
+@identity.command(
+    example="""
+twinledger identity rotate utility/admin --out new.key --devnet D
+twinledger identity rotate utility/admin --out new.key --ssh-agent admin.pub --devnet D
+"""
+)
 @click.argument("name", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, required=True, help="Where to write the new key.")
-@sealed_option
+@click.option(
+    "--in-file",
+    is_flag=True,
+    help="Make a private key in that file, although the old one is in ssh-agent or a token.",
+)
+@key_source_options
 @writing_options
-def rotate(name: str, out: Path, sealed: bool, connection: Connection) -> None:
+def rotate(name: str, out: Path, in_file: bool, source: KeySource, connection: Connection) -> None:
     """Gives an identity another key; the old one can no longer sign.
 
     An admin of the member signs, or the identity itself. The new key is written before it takes
     effect, so that it cannot be lost. Its file is deleted only if no node was reached or the ledger
-    rejects the change.
+    rejects the change. With --ssh-agent or --pkcs11 the file only refers to a key.
     """
+    if in_file and source.is_external:
+        raise click.UsageError("--in-file makes a key; --ssh-agent and --pkcs11 name one")
     signing = connection.signing_for(name)
-    created = Identity.generate(name)
-    created.save(out, new_passphrase(out, sealed))
+    was_external = any(
+        each.name == name and isinstance(each.key, ExternalKey) for each in signing.signers
+    )
+    if was_external and not (source.is_external or in_file):
+        raise click.UsageError(
+            f"the key of {name} is in no file: name the new one by --ssh-agent or --pkcs11, or"
+            " add --in-file"
+        )
+    created = source.write(name, out, signing.signers)
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.identities.rotate(name, created.public_key, key_proof=created.key_proof)
@@ -219,7 +238,8 @@ def rotate(name: str, out: Path, sealed: bool, connection: Connection) -> None:
     if wants_json():
         print_json(receipt)
     else:
-        click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")
+        where = source.describe(out)
+        click.echo(f"{name} has another key since block {receipt.height}; it is {where}.")
         click.echo("Put that file where the old key was, and keep the old key under another name")
         click.echo(
             f"until `{next_command(Step.LIST_IDENTITIES)}` shows {created.public_key.hex()}."

@@ -4,30 +4,37 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, wants_json
-from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
-from twinledger.client import Identity
 
 
-@exampled_command(example="twinledger keygen utility/gateway-1 --out gateway.key")
+@exampled_command(
+    example="""
+twinledger keygen utility/gateway-1 --out gateway.key
+twinledger keygen utility/ada --ssh-agent ada.pub
+twinledger keygen utility/deputy --pkcs11 'pkcs11:object=deputy?module-path=/usr/lib/hsm.so'
+"""
+)
 @click.argument("identity", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, help="Where to write it. [default: MEMBER.NAME.key]")
-@sealed_option
-def keygen(identity: str, out: Path | None, sealed: bool) -> None:
+@key_source_options
+def keygen(identity: str, out: Path | None, source: KeySource) -> None:
     """Makes a key for a person or device, in a file that only you can read.
 
     MEMBER is your company's name in the consortium; MEMBER/NAME is the identity that will sign with
     the key. Give the public key that is printed to an admin of your company, who registers it with
     `identity add`. For a new admin, hand over the key proof too. An existing file is never
     overwritten.
+
+    With --ssh-agent or --pkcs11 no key is made. The file then holds no secret, and only says where
+    your key is (docs/operations/keys.md).
     """
-    created = Identity.generate(identity)
     out = out or Path(f"{identity.replace('/', '.')}.key")
-    created.save(out, new_passphrase(out, sealed))
+    created = source.write(identity, out)
     fields = {
-        "identity": created.name,
+        "identity": identity,
         "public_key": created.public_key.hex(),
         "key_proof": created.key_proof.hex(),
         "file": str(out),

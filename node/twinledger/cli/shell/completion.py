@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import aclosing
+from pathlib import Path
 from typing import Final
 
 import click
@@ -9,8 +10,10 @@ import click
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Target, find_target
 from twinledger.client import connect
+from twinledger.credentials.external.reference import needs_pin
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
 
 _IDS_MAX: Final = 200
@@ -21,10 +24,17 @@ def complete_twin_id(context: click.Context, _parameter: click.Parameter, prefix
     """Returns the ids that begin with a prefix; none if they are too many, or on any failure."""
     devnet, identity, profile = map(context.params.get, ("devnet", "identity", "profile"))
     try:
-        target = find_target(devnet, identity, profile, passphrase_of_environment)
+        target = find_target(devnet, identity, profile, _passphrase_but_no_pin)
         return asyncio.run(_twin_ids(target, prefix))
     except Exception:  # noqa: BLE001 - a message would land in the line that the user is typing
         return []
+
+
+def _passphrase_but_no_pin(path: Path) -> bytes:
+    """With a wrong PIN, a few presses of the Tab key would use up a token's tries unnoticed."""
+    if needs_pin(path):
+        raise LedgerError(Code.KEY_LOCKED, str(path))
+    return passphrase_of_environment(path)
 
 
 async def _twin_ids(target: Target, prefix: str) -> list[str]:

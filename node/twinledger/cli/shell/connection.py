@@ -5,7 +5,8 @@ import functools
 import os
 import shlex
 import sys
-from collections.abc import AsyncIterable, Awaitable, Callable
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -31,6 +32,8 @@ from twinledger.client import (
     TransactionReceipt,
     connect,
 )
+from twinledger.client.connection.failures import NO_ANSWER
+from twinledger.credentials.external.key import ExternalKey
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
@@ -41,6 +44,10 @@ from twinledger.ledger.receipt import EventKind
 _UNCERTIFIED_WARNING: Final = (
     "Warning: what can be proven is old. A node has reached block {}, but not enough members' "
     "nodes have signed it yet; `{}` names those that are silent."
+)
+_SLOW_KEY_WARNING: Final = (
+    "Warning: waiting for your key took {:.0f} s, which counts against --timeout. The nodes may be "
+    "well; confirm sooner, or raise it."
 )
 _LEADER_SECONDS: Final = 2.0
 
@@ -172,7 +179,8 @@ class Connection:
                         self._warn_uncertified(ledger.uncertified_height)
 
         try:
-            result = sending.interrupts.run(connected)
+            with self._warning_of_slow_keys():
+                result = sending.interrupts.run(connected)
         except KeyboardInterrupt:
             sending.print_interruption()
             raise
@@ -196,6 +204,23 @@ class Connection:
             return [each async for each in listing(ledger)]
 
         return self.run(work)
+
+    @property
+    def signers(self) -> tuple[Identity, ...]:
+        """The identities that sign each transaction."""
+        return tuple(filter(None, (self.target.identity, *self.co_signers)))
+
+    @contextmanager
+    def _warning_of_slow_keys(self) -> Iterator[None]:
+        """Names the likely cause of a timeout, if an agent or a token took most of the time."""
+        try:
+            yield
+        except LedgerError as error:
+            keys = [each.key for each in self.signers]
+            seconds = sum(key.waited_seconds for key in keys if isinstance(key, ExternalKey))
+            if error.code in NO_ANSWER and seconds > self.timeout_seconds / 2:
+                click.echo(_SLOW_KEY_WARNING.format(seconds), err=True)
+            raise
 
     def _warn_uncertified(self, height: int) -> None:
         node = self.node or self._own_node() or self.target.trusted.nodes[0].node_id
@@ -333,10 +358,7 @@ def find_target(
         LedgerError: NO_LEDGER_NAMED if neither names one, CONFIG_INVALID if it is invalid.
         click.UsageError: both a devnet and a profile are named.
     """
-    if devnet is None and profile is None:
-        devnet, profile = _from_environment(DEVNET_VARIABLE), _from_environment(PROFILE_VARIABLE)
-    if devnet is not None and profile is not None:
-        raise click.UsageError("use --devnet or --profile, not both")
+    devnet, profile = _named_ledger(devnet, profile)
     if devnet is not None:
         return _of_devnet(devnet, identity, ask)
     if profile is None:
@@ -346,6 +368,24 @@ def find_target(
     trusted = Profile.load(profile)
     identity_of_key = Identity.load(trusted.key, ask) if trusted.key else None
     return Target(trusted, identity_of_key, file=profile)
+
+
+def find_trusted(devnet: Path | None, profile: Path | None) -> Profile:
+    """Returns only the nodes of `find_target`, without opening a key."""
+    devnet, profile = _named_ledger(devnet, profile)
+    if devnet is not None:
+        return Layout.load(devnet).profile
+    if profile is None:
+        raise LedgerError(Code.NO_LEDGER_NAMED)
+    return Profile.load(profile)
+
+
+def _named_ledger(devnet: Path | None, profile: Path | None) -> tuple[Path | None, Path | None]:
+    if devnet is None and profile is None:
+        devnet, profile = _from_environment(DEVNET_VARIABLE), _from_environment(PROFILE_VARIABLE)
+    if devnet is not None and profile is not None:
+        raise click.UsageError("use --devnet or --profile, not both")
+    return devnet, profile
 
 
 def _from_environment(variable: str) -> Path | None:
@@ -422,8 +462,8 @@ def caller_options(command: Command) -> Command:
     """Adds the options of `find_caller`, for a command that asks the one node of its `--node`."""
     for option in (
         click.option("--key", type=FILE, help="Call as the identity of this key file."),
-        click.option("--profile", type=FILE, help="With --node: the profile that names it."),
-        click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its devnet."),
+        click.option("--profile", type=FILE, help="The profile that names the node of --node."),
+        click.option("--devnet", type=DIRECTORY, help="The folder of that node's devnet."),
     ):
         command = option(command)
     return command

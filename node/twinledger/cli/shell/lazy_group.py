@@ -151,6 +151,8 @@ def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
         extra = "node"
     if extra == "client" and library in _EXCHANGE_LIBRARIES:
         extra = "exchange"
+    if library == "pkcs11":  # any command may meet a key file that needs it
+        extra = "pkcs11"
     detail = (
         f"no module named {error.name}; run `{_install_command(extra)}` to add the {extra} extra"
     )

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from twinledger.credentials.external.reference import needs_pin
 from twinledger.credentials.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
 
 sealed_option = click.option(
@@ -24,7 +25,14 @@ def ask_passphrase(path: Path) -> bytes:
     """
     if _is_set() or not sys.stdin.isatty():
         return passphrase_of_environment(path)
-    return _prompt(f"Passphrase of {path}", twice=False)
+    return _prompt(f"{'PIN' if needs_pin(path) else 'Passphrase'} of {path}", twice=False)
+
+
+def ask_pin(path: Path) -> bytes:
+    """Does the same for the PIN of the token that a new key file is to refer to."""
+    if _is_set() or not sys.stdin.isatty():
+        return passphrase_of_environment(path)
+    return _prompt(f"PIN of {path}", twice=False)
 
 
 def new_passphrase(path: Path, sealed: bool) -> bytes | None:
