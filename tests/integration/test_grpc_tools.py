@@ -1,8 +1,13 @@
 """What load balancers and tools such as grpcurl need of a node: health, reflection, a token."""
 
 import base64
+import json
+import shlex
+import shutil
+import subprocess
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import grpc
@@ -12,7 +17,7 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from grpc_reflection.v1alpha.reflection_pb2_grpc import ServerReflectionStub
 
-from tests.support.cli.commands import invoke, refusal
+from tests.support.cli.commands import answer, invoke, refusal
 from tests.support.ledger.wire import create
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile
@@ -68,8 +73,8 @@ def printed_header(node: SingleNode, *arguments: object) -> Metadata:
 def services(channel: grpc.Channel, metadata: Metadata) -> list[str]:
     request = ServerReflectionRequest(list_services="")
     reflection = ServerReflectionStub(channel).ServerReflectionInfo
-    (answer,) = reflection(iter([request]), metadata=metadata, timeout=30)
-    return [each.name for each in answer.list_services_response.service]
+    (response,) = reflection(iter([request]), metadata=metadata, timeout=30)
+    return [each.name for each in response.list_services_response.service]
 
 
 def test_the_command_gives_all_that_a_tool_needs_to_list_the_services(node: SingleNode):
@@ -104,3 +109,43 @@ def test_an_unknown_node_a_short_method_and_a_missing_key_are_named(node: Single
     assert refusal(*command, "nobody-1", *options(node)) == "NO_SUCH_NODE"
     assert refusal(*command, node.node_id, *options(node)[:2]) == "CONFIG_INVALID"
     assert "full name" in invoke(*command, node.node_id, "GetTwin", *options(node)).stderr
+
+
+def test_without_a_node_the_answer_has_all_that_reaches_the_profiles_first(node: SingleNode):
+    printed = answer("token", *options(node))
+    credentials = grpc.ssl_channel_credentials(printed["certificate"].encode())
+    authority = [("grpc.ssl_target_name_override", printed["authority"])]
+    with grpc.secure_channel(printed["address"], credentials, authority) as channel:
+        assert services(channel, ((printed["header"], base64.b64decode(printed["token"])),))
+
+
+def test_the_command_for_a_node_without_tls_is_quoted_and_writes_no_file(
+    node: SingleNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.chdir(tmp_path)
+    replace(Profile.of_genesis(node.genesis), insecure=True).save("plain.toml")
+    method, data = "twinledger.v1.TwinService/GetTwin", '{"twin_id": "it\'s $HOME"}'
+    access = "--profile", "plain.toml", *options(node)[2:]
+    words = shlex.split(invoke("token", method, "--grpcurl", "--data", data, *access).stdout)
+    assert words[-6:] == ["-plaintext", "-d", data, "--", node.client_address, method]
+    assert not list(tmp_path.glob("*.pem"))
+
+
+@pytest.mark.full
+def test_grpcurl_lists_checks_and_reads_with_the_printed_commands(
+    node: SingleNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    if shutil.which("grpcurl") is None:
+        pytest.skip("grpcurl is not on the path: https://github.com/fullstorydev/grpcurl")
+    (folder := tmp_path / "Ada's files").mkdir()
+    monkeypatch.chdir(folder)
+
+    def grpcurl(*arguments: str) -> str:
+        command = invoke("token", *arguments, "--grpcurl", *options(node)).stdout
+        return subprocess.check_output(["sh", "-c", command], text=True, timeout=60)
+
+    assert node.outcome(node.transaction(create("pump-7")))
+    assert "twinledger.v1.TwinService" in grpcurl().split()
+    assert json.loads(grpcurl("grpc.health.v1.Health/Check")) == {"status": "SERVING"}
+    read = grpcurl("twinledger.v1.TwinService.GetTwin", "--data", '{"twin_id": "pump-7"}')
+    assert json.loads(read)["twin"]["owner"] == "utility"

@@ -74,6 +74,13 @@ COMMANDS = {
         "Make a key with which a person or device signs.",
         _USING,
     ),
+    "token": LazyCommand(
+        f"{_HERE}.nodes.token",
+        "token",
+        "client",
+        "Print what a tool such as grpcurl needs to call a node.",
+        _USING,
+    ),
     "verify": LazyCommand(
         f"{_HERE}.verify", "verify", "client", "Check a proof file, offline.", _CHECKING
     ),
