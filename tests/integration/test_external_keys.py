@@ -6,6 +6,7 @@ import os
 import pty
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +20,7 @@ from twinledger.cli.shell.completion import _passphrase_but_no_pin
 from twinledger.client import Identity, Profile, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import read_tokens
+from twinledger.connectors import Kind, Outbox, Reading
 from twinledger.credentials.external import key
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -133,6 +135,27 @@ def test_every_kind_of_call_reports_a_key_that_is_gone_and_works_once_it_is_back
 
     asyncio.run(story())
     assert not [each for each in caplog.records if each.name.startswith("twinledger.client")]
+
+
+@pytest.mark.full
+def test_an_outbox_keeps_its_readings_while_the_key_is_gone(node: SingleNode, agent: Agent):
+    file = add(node, "gus", "--ssh-agent", agent.add("gus"))
+    identity, profile = Identity.load(file), signing(node, file)
+    answer("twin", "create", "valve-1", *profile)
+
+    async def story() -> None:
+        problems = asyncio.Queue()
+        settings = {"profile": profile[1], "identity": identity, "on_problem": problems.put_nowait}
+        async with asyncio.timeout(120), Outbox("outbox", **settings) as outbox:
+            agent.remove("gus")
+            now_us = time.time_ns() // 1000
+            await outbox.put(Reading("valve-1", "state", now_us, "open", Kind.PROPERTY))
+            assert "KEY_UNAVAILABLE" in str(await problems.get())
+            agent.add("gus")
+            await outbox.flush()
+
+    asyncio.run(story())
+    assert "open" in invoke("twin", "get", "valve-1", *profile).stdout
 
 
 @pytest.mark.full

@@ -64,7 +64,7 @@ class KeyReference:
             raise ValueError(f"it must hold exactly the texts {', '.join(_FIELDS)}")
         purpose, name, key_hex, location = (str(content[field]) for field in _FIELDS)
         if purpose != Purpose.IDENTITY:
-            raise ValueError("only an identity's key may be outside its file")
+            raise ValueError("its purpose must be identity; a node's keys stay in files")
         check_public_key(public_key := bytes.fromhex(key_hex))
         if location != ssh_agent.LOCATION:
             Pkcs11Uri.parse(location)
