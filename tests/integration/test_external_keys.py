@@ -149,7 +149,7 @@ def test_an_outbox_keeps_its_readings_while_the_key_is_gone(node: SingleNode, ag
         async with asyncio.timeout(120), Outbox("outbox", **settings) as outbox:
             agent.remove("gus")
             now_us = time.time_ns() // 1000
-            await outbox.put(Reading("valve-1", "state", now_us, "open", Kind.PROPERTY))
+            await outbox.put([Reading("valve-1", "state", now_us, "open", Kind.PROPERTY)])
             assert "KEY_UNAVAILABLE" in str(await problems.get())
             agent.add("gus")
             await outbox.flush()

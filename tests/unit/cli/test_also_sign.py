@@ -14,7 +14,7 @@ WITHOUT_TRANSACTIONS = """
     node token, node transfer-leadership, prediction list, prediction score, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
-    twin watch, tx prove, tx status, verify
+    twin watch, token, tx prove, tx status, verify
 """
 WITH_THEIR_OWN_SIGNERS = "connect, demo, devnet"
 

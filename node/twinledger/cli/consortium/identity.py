@@ -129,7 +129,7 @@ def add(
         print_json(receipt)
     else:
         click.echo(f"Admitted {name} as {role} in block {receipt.height}.")
-        if public_key is None:
+        if public_key is None and out is not None:
             click.echo(f"Its key is {source.describe(out)}.")
 
 
