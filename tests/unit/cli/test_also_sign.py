@@ -11,6 +11,7 @@ WITHOUT_TRANSACTIONS = """
     mirror, model check, model export,
     model list, model prove, model show, model tree, node audit, node backup,
     node drain, node drill, node init, node restore, node run, node shut-out, node status,
+    node check, node setup,
     node token, node transfer-leadership, prediction list, prediction score, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
