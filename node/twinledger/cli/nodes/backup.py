@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import caller_options, find_caller, find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY
@@ -60,7 +60,7 @@ def backup(
         if name is None:
             height = write_backup(paths[0], out)
         else:
-            trusted = find_target(devnet, None, profile).trusted
+            trusted = find_trusted(devnet, profile)
             height = back_up_running(name, trusted, find_caller(devnet, profile, key, name), out)
         warnings = [] if BackupFolder(out).ends_certified else [_NOT_CERTIFIED]
     if wants_json():

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import click
 
-from twinledger.cli.shell.connection import caller_options, find_caller, find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import FILE, SECONDS, Command
@@ -75,7 +75,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
     ) -> Any:
         operated = None
         if name:
-            trusted = find_target(devnet, None, profile).trusted
+            trusted = find_trusted(devnet, profile)
             identity = find_caller(devnet, profile, key, name)
             operated = Operated(name, trusted, identity, timeout_seconds)
         return command(*args, operated=operated, **kwargs)

@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.cli.shell.connection import caller_options, find_caller, find_target
+from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
@@ -58,9 +58,7 @@ def status(
 
         endpoints = own_endpoints(config)
     else:
-        endpoints = endpoints_named(
-            name or "", endpoints_of(find_target(devnet, None, profile).trusted)
-        )
+        endpoints = endpoints_named(name or "", endpoints_of(find_trusted(devnet, profile)))
     try:
         reported = asyncio.run(ask_status(endpoints, find_caller(devnet, profile, key), seconds))
     except LedgerError as error:
