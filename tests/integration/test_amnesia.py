@@ -64,6 +64,8 @@ async def refused_everywhere(layout: Layout, victim: NodeEntry) -> None:
         ]
         own = statuses[victim.name]
         if all(warned) and own and not own.leader_id:
+            assert own.warnings[0].startswith("This node is refused by"), own.warnings
+            assert "quorum-loss" not in str(own.warnings)
             return
         assert time.monotonic() < deadline, statuses
         await asyncio.sleep(POLL_S)

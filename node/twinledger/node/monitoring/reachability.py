@@ -16,6 +16,9 @@ from twinledger.node.peers.transport import Transport
 PATIENCE_S: Final = 8.0
 """How long a silence must last. The stream to a peer that froze ends sooner than that."""
 _ADVICE: Final = "Check the firewall, the forwarding of that port, and `peer` under [listen]."
+_REPLACE: Final = (
+    "If its disk was wiped or rolled back, stop it and replace it (docs/operations/replace.md)."
+)
 
 logger = logging.getLogger(__name__)
 
@@ -62,8 +65,18 @@ class Reachability:
         """Whether it is alone although peers are up, so that the fault is on its own side."""
         return self.is_alone and bool(self._one_way())
 
+    @property
+    def refusing(self) -> list[NodeId]:
+        """The peers that say that this node has lost data; none while another one accepts it."""
+        peers = self.transport.peers.values()
+        if any(peer.connected for peer in peers):
+            return []
+        return sorted(peer.node_id for peer in peers if peer.says_node_regressed)
+
     def warnings(self) -> list[str]:
         """Returns a sentence if peers do not reach this node."""
+        if refusing := ", ".join(self.refusing):
+            return [f"This node is refused by {refusing} for having lost data. {_REPLACE}"]
         address, one_way = self.address(), ", ".join(self._one_way())
         if self.is_walled_in:
             return [f"No peer has reached me at {address}, although I reach {one_way}. {_ADVICE}"]

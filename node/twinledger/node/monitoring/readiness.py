@@ -28,7 +28,7 @@ class Readiness:
         """Returns why the node is not ready, a sentence each; nothing if it is."""
         refusal, reachability = self.monitors.refusal(), self.monitors.reachability
         reasons = [refusal.message] if refusal else []
-        if reachability.is_alone and not self.replica.leads:
+        if reachability.refusing or (reachability.is_alone and not self.replica.leads):
             return reasons + reachability.warnings()
         if reason := self._without_leader() or self._behind():
             reasons.append(reason)

@@ -107,6 +107,8 @@ class Peer:
     callbacks: PeerCallbacks
     trouble: str = ""
     """Why the last greeting failed, in a sentence; empty when it did not."""
+    says_node_regressed: bool = False
+    """Whether it refused the last greeting because this node has lost data."""
     clock: Clock = field(default_factory=Clock)
     connected: bool = False
     heard_s: float = -math.inf
@@ -373,6 +375,7 @@ class Peer:
             raise LedgerError(Code.PEER_MISMATCH, f"{hello.node_id[:64]} answers at {self.address}")
         self.callbacks.check_greeting(self.node_id, hello)
         self.connected, self._logged_unreachable, self.trouble = True, False, ""
+        self.says_node_regressed = False
         logger.info("stream to peer is up", extra={"peer": self.node_id})
         self.send_clock_signal()
         self.callbacks.greeted(self.node_id)
@@ -380,6 +383,7 @@ class Peer:
     def _failed(self, error: grpc.aio.AioRpcError | LedgerError) -> None:
         """Logs why a stream ended. A problem that needs the operator stays in the status."""
         reason = from_rpc(error, self.address) if isinstance(error, grpc.RpcError) else error
+        self.says_node_regressed = reason is not error and reason.code is Code.PEER_REGRESSED
         if reason.code is Code.CONNECTION_LOST:
             if self.connected:
                 self._warn(reason)

@@ -182,8 +182,10 @@ class OperatorService:
         consortium, clock = load_consortium(self.resources.stores.chain), self.replica.clock
         refusals = (self.monitors.drain.refusal(), self.monitors.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
-        warnings += self.monitors.reachability.warnings()
-        if self.replica.core.leader is None and not self.monitors.reachability.is_walled_in:
+        reachability = self.monitors.reachability
+        warnings += reachability.warnings()
+        is_own_fault = reachability.is_walled_in or reachability.refusing
+        if self.replica.core.leader is None and not is_own_fault:
             warnings.append(
                 "No leader is known: nothing is ordered until a majority of nodes are connected."
                 " If too many are lost for good, see docs/operations/quorum-loss.md."

@@ -17,7 +17,9 @@ class Node:
     def __init__(self, *links: tuple[bool, bool]) -> None:
         self.now_s, self.refusal = 0.0, None
         self.peers = {
-            name: SimpleNamespace(node_id=name, connected=out, reaches_node=back)
+            name: SimpleNamespace(
+                node_id=name, connected=out, reaches_node=back, says_node_regressed=False
+            )
             for name, (out, back) in zip("ab", links, strict=False)
         }
         self.transport = SimpleNamespace(peers=self.peers)
@@ -96,6 +98,16 @@ def test_a_node_that_is_not_ready_says_why(part, name, value, reason):
     node = Node(BOTH, IN)
     setattr(getattr(node, part), name, value)
     assert reason in node.obstacles()
+
+
+def test_a_node_that_lost_data_says_so_unless_a_peer_accepts_it():
+    node = Node(NONE, NONE)
+    node.core.leader, node.peers["b"].says_node_regressed = None, True
+    (warning,) = node.after(PATIENCE_S)
+    assert warning.startswith("This node is refused by b for having lost data.")
+    assert node.obstacles() == warning
+    node.peers["a"].connected = node.peers["a"].reaches_node = True
+    assert node.after(0) == []
 
 
 def test_an_unreachable_node_names_that_cause_and_not_the_missing_leader():
