@@ -169,6 +169,11 @@ def test_a_check_tries_both_directions_and_changes_nothing(probed: Probed, monke
     assert {"to utility-1", "from peers", "data and keys"} <= findings.keys()
     assert files == {each: each.stat().st_mtime_ns for each in config.parent.rglob("*")}
 
+    with monkeypatch.context() as patch:
+        nowhere = (f'{each.name} = "{free_address()}"' for each in probed.devnet.layout.nodes[:2])
+        patch.setenv("TWINLEDGER_PEERS__", f"{{ {', '.join(nowhere)} }}")
+        until(lambda: "to peers" in probed.check("--wait", 2)[1])
+
     monkeypatch.setenv("TWINLEDGER_LISTEN__PEER", free_address())
     monkeypatch.setenv("TWINLEDGER_CONTENT__FOLDER", f"{config}/content")
     monkeypatch.setenv("TWINLEDGER_LISTEN__CLIENT", probed.devnet.layout.nodes[0].client_address)

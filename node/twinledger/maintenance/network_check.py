@@ -55,6 +55,7 @@ def check_network(resources: Resources, wait_s: float) -> Iterator[Finding]:
             called = threads.submit(_first_caller, listeners["peer"], _marks(resources), wait_s)
             ends_s = time.monotonic() + wait_s
             while True:
+                has_called = called.done() and called.result()  # so it was up during this round
                 outgoing = list(threads.map(partial(_dial, resources), peers))
                 if any(is_open for is_open, _ in outgoing) or time.monotonic() >= ends_s:
                     break
@@ -62,6 +63,10 @@ def check_network(resources: Resources, wait_s: float) -> Iterator[Finding]:
             yield from (finding for _, finding in outgoing)
             is_dialled = any(finding.verdict is Verdict.OK for _, finding in outgoing)
             yield _incoming(called.result(), resources.own_record().peer_address, is_dialled)
+            if has_called and not any(is_open for is_open, _ in outgoing):
+                advice = "Check the outgoing firewall, and the addresses under [peers]."
+                text = f"A peer is up, but this node reaches none. {advice}"
+                yield Finding("to peers", Verdict.FAILED, text)
     for name in sorted(resources.configuration.peers.root.keys() - resources.records.nodes.keys()):
         yield Finding("[peers]", Verdict.WARNING, f"{name} is no node that this one knows yet.")
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import check_library
 from twinledger.maintenance.findings import Finding, Verdict, failure_of
 from twinledger.maintenance.network_check import check_network
@@ -32,9 +32,15 @@ _TIMEX_BYTES: Final = 512
 
 
 def check_node(
-    config: Path, peers: Path | None, ask_passphrase: AskPassphrase, wait_s: float
+    config: Path,
+    peers: Path | None,
+    ask_passphrase: AskPassphrase,
+    wait_s: float,
+    scratch: Path | None = None,
 ) -> Iterator[Finding]:
-    """Yields the findings as they are made. `wait_s` is how long peers have to call.
+    """Yields the findings as they are made.
+
+    `wait_s` is how long peers have to call, and `scratch` where the copy goes.
 
     Raises:
         LedgerError: CONFIG_INVALID; DATA_MISSING; DATA_IN_USE if the node runs.
@@ -44,12 +50,10 @@ def check_node(
     data = configuration.node.data_dir.resolve()
     DataFolder.require_data(data)
     check_library()
-    with ExitStack() as stack:
-        stack.enter_context(held(data))
+    with held(data), ExitStack() as stack:
         yield from _folders(configuration)
         yield _open_files(configuration)
-        scratch = None if is_writable(data.parent) else Path(tempfile.gettempdir())
-        copy = stack.enter_context(work_folder(data, scratch)) / "data"
+        copy = stack.enter_context(work_folder(data, scratch or _scratch(data))) / "data"
         copy_folder(data, copy)
         try:
             folder = stack.enter_context(DataFolder.open(copy, min_free_bytes=1, reserve_bytes=1))
@@ -60,7 +64,19 @@ def check_node(
         stack.callback(resources.stores.close)
         yield _keys(resources)
         yield clock_finding(resources)
+        stack.close()  # so that no copy stays behind if the long wait below is ended by a signal
         yield from check_network(resources, wait_s)
+
+
+def _scratch(data: Path) -> Path:
+    """Returns where the copy goes. Beside the data, most of it is links that need no room."""
+    if is_writable(data.parent):
+        return data.parent
+    temporary = Path(tempfile.gettempdir())
+    if 2 * sum(each.stat().st_size for each in data.rglob("*")) > free_bytes(temporary):
+        detail = f"a copy of {data} would take too much of {temporary}; name a folder by --scratch"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    return temporary
 
 
 def _folders(configuration: Configuration) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import FILE, SECONDS
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.maintenance.findings import Verdict
@@ -18,8 +18,11 @@ from twinledger.maintenance.findings import Verdict
 @click.option(
     "--wait", type=SECONDS, default=10.0, show_default=True, help="Seconds for a peer to call."
 )
+@click.option("--scratch", type=DIRECTORY, help="Where to put a temporary copy of the data.")
 @click.pass_context
-def check(ctx: click.Context, config: Path, peers: Path | None, wait: float) -> None:
+def check(
+    ctx: click.Context, config: Path, peers: Path | None, wait: float, scratch: Path | None
+) -> None:
     """Tests a stopped node's folders, keys, clock and ports, and the ways to and from its peers.
 
     Run it as the user that runs the node. It changes nothing. Exits 1 if a check fails.
@@ -28,7 +31,7 @@ def check(ctx: click.Context, config: Path, peers: Path | None, wait: float) -> 
 
     findings = []
     with storage_errors():
-        for finding in check_node(config, peers, ask_passphrase, wait):
+        for finding in check_node(config, peers, ask_passphrase, wait, scratch):
             findings.append(finding)
             if not wants_json():
                 click.echo(f"{finding.verdict:<8} {finding.subject:<16} {finding.text}")
