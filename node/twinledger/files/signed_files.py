@@ -4,7 +4,8 @@ The `raw` of each result has the bytes that were signed. Only those may be store
 A file that cannot be read raises `code`; the other errors are those of the kind's `parse`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from twinledger.consortium.files.genesis import Genesis
@@ -31,22 +32,28 @@ def load_genesis_copies(paths: Sequence[Path]) -> Genesis:
     """Reads copies of one genesis file, and returns it with the signatures of them all.
 
     Raises:
-        LedgerError: GENESIS_ALTERED if they differ in more than their signatures.
+        LedgerError: GENESIS_INVALID if they differ in more than their signatures.
     """
-    first, *others = copies = [_load_copy(path, len(paths)) for path in paths]
-    for path, copy in zip(paths[1:], others, strict=True):
+    copies = list[Genesis]()
+    for path in paths:
+        with naming_file(path):
+            copies.append(load_genesis(path))
+    first = copies[0]
+    for path, copy in zip(paths, copies, strict=True):
         if copy.chain_id != first.chain_id:
-            chains = f"{paths[0]} is for chain {first.chain_id.hex()}"
-            raise LedgerError(Code.GENESIS_ALTERED, f"{chains}, {path} for {copy.chain_id.hex()}")
+            detail = f"{path} is another draft than {paths[0]}, and all must sign the same one"
+            raise LedgerError(Code.GENESIS_INVALID, detail)
     lines = {line.name: line for copy in copies for line in copy.signatures}
     return Genesis.parse(SignedFile(first.body, sorted_lines(lines.values())).encode())
 
 
-def _load_copy(path: Path, count: int) -> Genesis:
+@contextmanager
+def naming_file(path: Path) -> Iterator[None]:
+    """Puts a file's name into the errors about it, for a command that reads several."""
     try:
-        return load_genesis(path)
+        yield
     except LedgerError as error:
-        if count == 1 or error.detail.startswith(f"{path}:"):
+        if error.detail.startswith(f"{path}:"):
             raise
         raise LedgerError(error.code, f"{path}: {error.detail}") from error
 

@@ -1,6 +1,7 @@
 """Creates a node's folder, and finds a node's endpoints from its folder."""
 
 import json
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
@@ -10,7 +11,6 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
 from twinledger.files import durable, paths
-from twinledger.files.settings import setting_variables
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
@@ -24,16 +24,14 @@ _CONFIG = """\
 # A twinledger node. Paths are relative to this file; what is left out has its default.
 [node]
 id = {id}
-data_dir = "data"
-genesis = "genesis.json"
-{join}
+{data}genesis = "genesis.json"
+{more}
 [keys]
-folder = {keys}
-
+{keys}
 [listen]
 client = {client}
 peer = {peer}
-{http}"""
+{http}{content}"""
 
 
 def make_node_folder(
@@ -94,7 +92,9 @@ def new_config(folder: Path) -> Path:
     """
     config = folder / "node.toml"
     if paths.exists(config):
-        raise LedgerError(Code.CONFIG_INVALID, f"{config} exists: this folder holds a node")
+        advice = "To change it, edit its settings; never delete the data of a node that has run"
+        detail = f"{config} exists: this folder holds a node. {advice}"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
     return config
 
 
@@ -105,18 +105,24 @@ def config_text(
 
     It records the folders that the environment names, so that every later command finds them.
     """
-    (client, peer), variables = listen, setting_variables()
-    if state := variables.get("TWINLEDGER_NODE__STATE_DIR"):
-        line += f"state_dir = {json.dumps(state, ensure_ascii=False)}\n"
-    keys = variables.get("TWINLEDGER_KEYS__FOLDER") or "keys"
+    client, peer = listen
+    content = _recorded("content", "folder") + _recorded("content", "keys_folder")
     return _CONFIG.format(
         id=json.dumps(record.node_id),
         client=json.dumps(client or record.client_address),
         peer=json.dumps(peer or record.peer_address),
         http=f"http = {json.dumps(http)}\n" if http else "",
-        join=line,
-        keys=json.dumps(keys, ensure_ascii=False),
+        data=_recorded("node", "data_dir", "data"),
+        more=line + _recorded("node", "state_dir"),
+        keys=_recorded("keys", "folder", "keys"),
+        content=content and f"\n[content]\n{content}",
     )
+
+
+def _recorded(table: str, key: str, default: str = "") -> str:
+    """Returns the line for a folder that the environment names, or else for its default."""
+    folder = os.environ.get(f"TWINLEDGER_{table}__{key}".upper()) or default
+    return f"{key} = {json.dumps(folder, ensure_ascii=False)}\n" if folder else ""
 
 
 def own_endpoints(config: Path) -> list[Endpoint]:

@@ -1,8 +1,9 @@
 """Takes the folder of `join init` to a node that is ready to run, with a profile for its admin."""
 
 import ipaddress
+import os
 import socket
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -18,9 +19,9 @@ from twinledger.ledger.names import host_and_port
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, require_no_node, write_node_folder
 from twinledger.node.configuration import Configuration, load
+from twinledger.node.remedies import ADMIN_PROFILE
 from twinledger.node.setup_faults import names_loopback
 
-ADMIN_PROFILE: Final = "admin.toml"
 _PEERS_PROFILE: Final = "peers.toml"
 _JOINING: Final = f'join = "{JOIN_FILE}"\npeers_profile = "{_PEERS_PROFILE}"\n'
 
@@ -67,6 +68,8 @@ def set_up_node(
         LedgerError: those of `make_node_folder`; WRONG_CHAIN for the profile.
     """
     require_no_node(folder)
+    _require_first_setup(folder)
+    _require_no_contradiction(listen)
     genesis.require_signed()
     if not paths.exists(folder / JOIN_FILE):
         detail = f"{folder} has no {JOIN_FILE}; name the folder that your keys were made in"
@@ -80,7 +83,6 @@ def set_up_node(
         raise _not_a_founder(folder, record)
     trusted = _peers(peers, genesis, record) if peers else Profile.of_genesis(genesis)
     profile = replace(trusted, key=_admin_key(folder, member, key))
-    _require_no_other_profile(folder / ADMIN_PROFILE, genesis)
 
     addresses = (
         listen.client or local_address(record.client_address),
@@ -158,6 +160,15 @@ def _admin_key(folder: Path, member: Member, key: Path | None) -> Path | None:
     return next((each.resolve() for each in own if paths.exists(each)), None)
 
 
-def _require_no_other_profile(path: Path, genesis: Genesis) -> None:
-    if paths.exists(path) and Profile.load(path).chain_id != genesis.chain_id:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path} is for another chain; move it away")
+def _require_first_setup(folder: Path) -> None:
+    """Refuses what is left of a node, which an empty data folder would let vote a second time."""
+    if paths.exists(profile := folder / ADMIN_PROFILE):
+        detail = f"{profile} shows that a node was set up here. Only if it never ran, delete that"
+        raise LedgerError(Code.DATA_MISSING, f"{detail} file and try again")
+
+
+def _require_no_contradiction(listen: Listen) -> None:
+    for name, address in asdict(listen).items():
+        variable = f"TWINLEDGER_LISTEN__{name.upper()}"
+        if address and os.environ.get(variable, address) != address:
+            raise LedgerError(Code.CONFIG_INVALID, f"{variable} would override --listen-{name}")

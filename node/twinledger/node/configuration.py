@@ -208,7 +208,13 @@ def _require_nothing_left_behind(configuration: Configuration, path: Path) -> No
         relative = getattr(getattr(configuration, table), key)
         old, new = folder / relative, folder / configuration.node.state_dir / relative
         if os.path.lexists(old) and os.path.realpath(old) != os.path.realpath(new):
-            detail = f"{path}: node.state_dir puts {table}.{key} at {new}; move {old} there"
+            advice = f"move {old} there"
+            if os.path.lexists(new):
+                advice = (
+                    f"{old} exists too. Overwrite neither: the one that the node last ran on"
+                    " belongs at the first path, and the other one somewhere else"
+                )
+            detail = f"{path}: node.state_dir puts {table}.{key} at {new}; {advice}"
             raise LedgerError(Code.CONFIG_INVALID, detail)
 
 

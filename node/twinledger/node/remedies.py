@@ -10,6 +10,9 @@ from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
+ADMIN_PROFILE: Final = "admin.toml"
+"""The last file that `node setup` writes into a node's folder."""
+
 _REPLACING: Final = (
     "To replace it, run these commands. Most of the nodes must be up;"
     " if they are lost too, see docs/operations/quorum-loss.md."
@@ -89,7 +92,7 @@ def commands_to_initialise(config: Path) -> str:
     """
     folder, join = config.parent, config.with_name("join.json")
     try:
-        if paths.exists(config) or paths.exists(folder / "data"):
+        if any(map(paths.exists, (config, folder / "data", folder / ADMIN_PROFILE))):
             return ""
         load_join(join)
     except (LedgerError, OSError):

@@ -15,6 +15,7 @@ from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
 from twinledger.execution.step import genesis_block, limits_of
+from twinledger.files import paths
 from twinledger.files.signed_files import genesis_bytes, load_join, load_recovery
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -79,8 +80,7 @@ class Resources:
             StorageFailure: the disk refused.
         """
         genesis = _read_genesis(folder, configuration)
-        if peer_profile is None and configuration.node.peers_profile is not None:
-            peer_profile = Profile.load(configuration.node.peers_profile)
+        peer_profile = peer_profile or _configured_profile(configuration)
         if peer_profile is not None and peer_profile.chain_id != folder.chain_id:
             raise LedgerError(
                 Code.WRONG_CHAIN, f"the profile is for chain {peer_profile.chain_id.hex()}"
@@ -165,6 +165,14 @@ class Resources:
             return {}
         mark = self.stores.head_mark.mark
         return {"signed_size": mark.size, "signed_root": mark.root if mark.size else b""}
+
+
+def _configured_profile(configuration: Configuration) -> Profile | None:
+    path = configuration.node.peers_profile
+    if path is not None and not paths.exists(path):
+        advice = "A node that has caught up no longer needs that setting"
+        raise LedgerError(Code.CONFIG_INVALID, f"node.peers_profile: {path} is missing. {advice}")
+    return None if path is None else Profile.load(path)
 
 
 def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:

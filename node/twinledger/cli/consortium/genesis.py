@@ -24,7 +24,12 @@ from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files import paths
-from twinledger.files.signed_files import genesis_bytes, load_genesis, load_genesis_copies
+from twinledger.files.signed_files import (
+    genesis_bytes,
+    load_genesis,
+    load_genesis_copies,
+    naming_file,
+)
 from twinledger.files.user_files import replace_file, write_new_file
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import RANGES, Limits
@@ -99,8 +104,13 @@ def create(
         adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
         print_answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
         return
+    added = set[bytes]()
     for each in join_files:
-        raw = add_member(raw, read_join_file(each))
+        with naming_file(each):
+            join = read_join_file(each)
+            if join.raw not in added:  # a pattern may match a copy of the author's own file
+                raw = add_member(raw, join)
+            added.add(join.raw)
     parsed = _signed(Genesis.parse(raw), key)[0] if key else Genesis.parse(raw)
     write_new_file(file, parsed.raw)
     if wants_json():

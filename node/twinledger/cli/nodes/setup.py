@@ -47,7 +47,8 @@ def setup(
     The node listens at its public addresses if this machine has them, and otherwise at all of the
     machine's addresses.
     """
-    from twinledger.maintenance.node_setup import ADMIN_PROFILE, Listen, set_up_node
+    from twinledger.maintenance.node_setup import Listen, set_up_node
+    from twinledger.node.remedies import ADMIN_PROFILE
 
     genesis = load_genesis_copies(genesis_files)
     if chain_id is not None and chain_id.strip().lower() != genesis.chain_id.hex():
@@ -69,10 +70,13 @@ def setup(
             ("chain id", genesis.chain_id.hex()),
             ("listens for peers", listen.peer),
             ("listens for clients", listen.client),
+            ("data folder", node.settings.node.data_dir),
             ("genesis file", folder / "genesis.json"),
-            ("profile", profile if node.profile.key else f"{profile}, which names no key"),
+            ("profile", profile),
         ]
     )
+    if node.profile.key is None:
+        click.echo(f'{profile} names no key. Add the line key = "FILE" at its top.')
     if node.is_behind_proxy:
         click.echo(
             "Behind a tunnel or a proxy all callers share one address, so one that floods the node"

@@ -14,6 +14,7 @@ from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.ledger.transaction import Signer
 from twinledger.maintenance.node_setup import local_address
 from twinledger.node.configuration import load
+from twinledger.node.remedies import commands_to_initialise
 
 FOUNDERS = ("utility", "maker", "insurer")
 COPIES = ("maker.signed", "insurer.signed")
@@ -66,8 +67,8 @@ def test_copies_merge_to_the_bytes_of_signing_in_turn_whatever_their_order_or_ma
 def test_nothing_is_merged_with_or_written_over_a_different_file(run: Run):
     json_of(run, "genesis", "create", "other", "maker/join.json", "--name", "n")
     files = {name: Path(name).read_bytes() for name in ("g.json", "other", "maker/join.json")}
-    assert code_of(run, "genesis", "merge", "g.json", "maker.signed", "other") == "GENESIS_ALTERED"
-    assert code_of(run, "genesis", "merge", "other", *COPIES) == "GENESIS_ALTERED"
+    assert code_of(run, "genesis", "merge", "g.json", "maker.signed", "other") == "GENESIS_INVALID"
+    assert code_of(run, "genesis", "merge", "other", *COPIES) == "GENESIS_INVALID"
     assert "maker/join.json" in run("genesis", "merge", "maker/join.json", *COPIES).stderr
     signing = "genesis", "sign", "g.json", *key_of("maker"), "--out", "other"
     assert code_of(run, *signing) == "CONFIG_INVALID"
@@ -86,6 +87,36 @@ def test_a_founder_gets_settings_the_whole_genesis_file_and_a_profile(run: Run):
     assert "holds a node" in refusal(run, "utility", *COPIES)
     settings.node.data_dir.rename("lost")
     assert "DATA_MISSING" in refusal(run, "utility", *COPIES)
+    Path("utility/node.toml").unlink()
+    assert "DATA_MISSING" in refusal(run, "utility", *COPIES)
+    assert commands_to_initialise(Path("utility/node.toml")) == ""
+
+
+def test_a_setup_records_the_folders_of_the_environment_and_never_advises_to_overwrite_one(
+    run: Run, monkeypatch
+):
+    with monkeypatch.context() as patch:
+        patch.setenv("TWINLEDGER_LISTEN__PEER", "127.0.0.1:1")
+        assert "would override" in refusal(run, "maker", *COPIES, "--listen-peer", "127.0.0.1:2")
+        for name in (
+            "NODE__STATE_DIR",
+            "NODE__DATA_DIR",
+            "CONTENT__FOLDER",
+            "CONTENT__KEYS_FOLDER",
+        ):
+            patch.setenv(f"TWINLEDGER_{name}", name.lower())
+        json_of(run, "node", "setup", "maker", *COPIES)
+        meant = load(Path("maker/node.toml"))
+    recorded = load(Path("maker/node.toml"))
+    assert (recorded.node, recorded.content) == (meant.node, meant.content)
+    Path("maker/node__data_dir").mkdir()
+    assert "Overwrite neither" in run("node", "check", "--config", "maker/node.toml").stderr
+
+
+def test_a_join_file_given_twice_counts_once_and_a_wrong_one_is_named(run: Run):
+    files = "maker/join.json", "./maker/join.json"
+    assert len(json_of(run, "genesis", "create", "a", *files, "--name", "n")["members"]) == 1
+    assert "maker.signed:" in run("genesis", "create", "b", *files, *COPIES, "--name", "n").stderr
 
 
 def test_a_profile_names_the_admins_key_wherever_it_is_kept(run: Run):
