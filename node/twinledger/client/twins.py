@@ -10,6 +10,7 @@ from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microsecon
 from twinledger.arguments.names import LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client import commands, operations
 from twinledger.client.commands import CommandOutcome, CommandStatus
+from twinledger.client.connection.failures import RETRYABLE, NotAccepted, NotSigned
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager, Terms, value_sources
@@ -32,6 +33,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
@@ -291,7 +293,14 @@ class Twins:
         number = await commands.send(self._sender, self._reads, request, authors, timeout_seconds)
         if not wait:
             return CommandOutcome(CommandStatus.SENT, number)
-        return await self.outcome(twin_id, number)
+        try:
+            return await self.outcome(twin_id, number)
+        except NotAccepted as error:
+            if not isinstance(error, NotSigned) and error.code not in RETRYABLE:
+                raise
+            # A caller who is told "not accepted" would send the request a second time.
+            detail = f"{error.detail}; request {number} was sent, so ask for its outcome"
+            raise LedgerError(error.code, detail) from error
 
     async def outcome(self, twin_id: TwinName, number: int) -> CommandOutcome:
         """Waits until a request is answered, has failed or has expired; each is proven.

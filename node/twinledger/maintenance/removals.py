@@ -2,10 +2,10 @@
 
 import asyncio
 import time
-from contextlib import suppress
 from typing import Final
 
 from twinledger.client import Ledger, NodeStatus, OperatedNode
+from twinledger.client.connection.failures import NotSigned
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (
     RemoveMember,
@@ -67,7 +67,11 @@ async def _remaining_node(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, 
     """Returns the first remaining node that answers, the caller's own first, and its status."""
     own = ledger.identity.member if ledger.identity else ""
     for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
-        with suppress(LedgerError):
+        try:
             node = ledger.node(record.node_id)
             return node, await node.status(timeout_seconds=_STATUS_SECONDS)
+        except NotSigned:
+            raise
+        except LedgerError:
+            continue
     raise LedgerError(Code.QUORUM_IMPOSSIBLE, "none of the remaining nodes answers")

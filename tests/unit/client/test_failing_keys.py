@@ -10,7 +10,9 @@ from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.sending.packing import Cost, Room
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.limits import Limits
 
 ENDPOINTS = [Endpoint(f"node-{number}.invalid:1") for number in range(4)]
 """Never dialled: the attempts here make tokens, but no calls."""
@@ -34,8 +36,9 @@ def test_a_failing_key_is_asked_once_and_its_node_keeps_its_position():
 
     async def story() -> None:
         nodes = Nodes(ENDPOINTS, tokens)
-        with pytest.raises(LedgerError, match=r"KEY_UNAVAILABLE.*unplugged"):
+        with pytest.raises(LedgerError, match=r"KEY_UNAVAILABLE.*OSError") as raised:
             await Attempts(nodes, Deadline(60)).run(attempt)
+        assert "unplugged" not in str(raised.value), "a signer's text may hold its PIN"
         assert (device.tries, list(nodes.endpoints)) == (1, ENDPOINTS)
         with pytest.raises(LedgerError, match="KEY_UNAVAILABLE"):
             await ask_all(nodes, attempt, 60)
@@ -61,3 +64,31 @@ def test_the_wait_for_a_key_makes_no_node_late(monkeypatch: pytest.MonkeyPatch):
 
     asyncio.run(story())
     assert asked == ENDPOINTS[:1]
+
+
+@pytest.mark.parametrize("slow_rounds", [1, 3])
+def test_a_round_that_waited_for_a_key_is_repeated_and_never_taken_for_silence(slow_rounds):
+    tokens = ReadTokens(None)
+
+    async def read(_node: RemoteNode, _seconds: float) -> tuple[int, None]:
+        if tokens.signing_seconds < 5 * len(ENDPOINTS) * slow_rounds:
+            tokens.signing_seconds += 5
+            raise TimeoutError
+        return 28, None
+
+    async def story() -> object:
+        nodes = Nodes(ENDPOINTS, tokens)
+        try:
+            return {each.height for each in await ask_all(nodes, read, 3)}
+        except LedgerError as error:
+            return error.code
+        finally:
+            await nodes.close()
+
+    assert asyncio.run(story()) == ({28} if slow_rounds == 1 else "KEY_UNAVAILABLE")
+
+
+def test_batches_fit_ssh_agent_even_if_the_ledger_takes_larger_ones():
+    room = Room.of(Limits(max_transaction_bytes=1 << 20))
+    batches = list(room.pack((str(n), Cost(100_000, 1), n) for n in range(5)))
+    assert batches == [[0, 1], [2, 3], [4]]

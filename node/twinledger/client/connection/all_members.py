@@ -4,14 +4,17 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.nodes import Nodes, RemoteNode
-from twinledger.ledger.errors import summary_of
+from twinledger.ledger.errors import Code, summary_of
 
 Answer = TypeVar("Answer")
+
+_ROUNDS_MAX: Final = 3
+_SLOW_SIGNING_SECONDS: Final = 1.0
 
 _logger = logging.getLogger(__name__)
 
@@ -34,8 +37,25 @@ class ReportedAnswer(Generic[Answer]):
 async def ask_all(
     nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]], seconds: float
 ) -> list[ReportedAnswer[Answer]]:
-    """Returns one answer per member, leaving out nodes that time out or return an error."""
+    """Returns one answer per member, leaving out nodes that time out or return an error.
 
+    A key that waits for a person uses up the nodes' time. Such a round is repeated with the tokens
+    that it has signed.
+
+    Raises:
+        NotSigned: the key failed, or was too slow in every round.
+    """
+    for _ in range(_ROUNDS_MAX):
+        signing_before = nodes.signing_seconds
+        answers = await _ask_once(nodes, read, seconds)
+        if nodes.signing_seconds - signing_before < _SLOW_SIGNING_SECONDS:
+            return answers
+    raise NotSigned(Code.KEY_UNAVAILABLE, "it signs too slowly to ask all members at once")
+
+
+async def _ask_once(
+    nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]], seconds: float
+) -> list[ReportedAnswer[Answer]]:
     async def ask(alternatives: list[RemoteNode]) -> tuple[str, ReportedAnswer[Answer]] | None:
         deadline = Deadline(seconds)  # for the node, not for each of its certificates
         for node in alternatives:

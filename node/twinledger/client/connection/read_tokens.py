@@ -68,8 +68,8 @@ class ReadTokens:
             return make_token(identity.key, identity.name, chain_id, node, method, now_us)
         except LedgerError as error:
             raise NotSigned(error.code, error.detail) from error
-        except Exception as error:  # a program's own signer may raise anything
-            raise NotSigned(Code.KEY_UNAVAILABLE, repr(error)) from error
+        except Exception as error:  # a program's own signer may raise anything, even its PIN
+            raise NotSigned(Code.KEY_UNAVAILABLE, f"it raised {type(error).__name__}") from error
         finally:
             self.signing_seconds += time.monotonic() - started_at
 

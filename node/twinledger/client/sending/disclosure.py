@@ -19,6 +19,7 @@ from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
 from twinledger.client.connection.failures import (
     KeptOut,
     NotAccepted,
+    NotSigned,
     end_if_cancelled,
     from_answer,
 )
@@ -223,6 +224,8 @@ class Disclosure:
         if own := self._own_node():
             try:
                 return await self._ask(own, paths, deadline, min(_OWN_SECONDS, seconds / 2))
+            except NotSigned:
+                raise
             except LedgerError:
                 self._own_spared_until = time.monotonic() + _SPARED_SECONDS
         return await self._ask(node, paths, deadline, _OTHER_SECONDS)

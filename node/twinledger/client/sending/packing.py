@@ -11,6 +11,8 @@ _Item = TypeVar("_Item")
 
 _ENVELOPE_BYTES: Final = 512
 """More than a transaction of one author has besides its operations."""
+_PACKED_BYTES_MAX: Final = 256 * 1024 - _ENVELOPE_BYTES
+"""What ssh-agent can sign, and what the default limit allows."""
 _FIELD_BYTES: Final = 4
 """The most that an operation's tag and length take."""
 _ENVELOPE_WORK: Final = work_of_operations((), authors=1)
@@ -57,11 +59,11 @@ class Room(NamedTuple):
         """
         packed: list[_Item] = []
         size = work = operations = 0
-        previous = None
+        previous, size_max = None, min(self.size, _PACKED_BYTES_MAX)
         for subject, cost, item in items:
             size, work = size + cost.size, work + cost.work
             operations += subject != previous
-            if packed and (size > self.size or work > self.work or operations > self.operations):
+            if packed and (size > size_max or work > self.work or operations > self.operations):
                 yield packed
                 packed, size, work, operations = [], cost.size, cost.work, 1
             packed.append(item)
