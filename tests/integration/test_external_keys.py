@@ -20,6 +20,7 @@ from twinledger.cli.shell.completion import _passphrase_but_no_pin
 from twinledger.client import Identity, Profile, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import read_tokens
+from twinledger.client.connection.failures import NotAccepted
 from twinledger.connectors import Kind, Outbox, Reading
 from twinledger.credentials.external import key
 from twinledger.ledger.errors import Code, LedgerError
@@ -89,10 +90,42 @@ def test_a_founder_signs_its_join_file_and_the_genesis_in_the_agent(agent: Agent
     addresses = "--peer-address", "127.0.0.1:7211", "--client-address", "127.0.0.1:7111"
     member = "--member", "plant", "--node", "plant-1", *addresses
     answer("consortium", "join", "init", "plant", *member, "--key", file)
-    answer("genesis", "create", "genesis.json", "--name", "a plant")
-    answer("genesis", "add", "genesis.json", "plant/join.json")
-    answer("genesis", "sign", "genesis.json", "--key", file)
-    assert "Every member has signed" in invoke("genesis", "show", "genesis.json").stdout
+    answer("genesis", "create", "genesis.json", "plant/join.json", "--name", "a", "--key", file)
+    answer("node", "setup", "plant", "genesis.json", "--key", file)
+    profile = Profile.load("plant/admin.toml")
+    assert Identity.load(profile.key).key.location == "ssh-agent"
+
+
+def test_a_request_that_was_sent_is_not_reported_as_refused_when_the_key_then_fails(node):
+    class FailsToWatch:
+        public_key = node.key.public_key
+
+        def sign(self, message: bytes) -> bytes:
+            if b"/Watch" in message:
+                raise OSError
+            return node.key.sign(message)
+
+    async def story() -> None:
+        identity = Identity(node.admin.identity, FailsToWatch())
+        async with connect(profile=Profile.of_genesis(node.genesis), identity=identity) as ledger:
+            await ledger.submit(op.create_twin("vat-1"))
+            with pytest.raises(LedgerError, match=r"request \d+ was sent") as raised:
+                await ledger.twins.command("vat-1", "drain")
+            assert not isinstance(raised.value, NotAccepted)
+
+    asyncio.run(story())
+
+
+@pytest.mark.full
+def test_a_tokens_pin_seals_no_key_file(node: SingleNode, hsm: Hsm, monkeypatch):
+    monkeypatch.setenv("TWINLEDGER_PASSPHRASE", PIN)
+    hsm.add_keys("pia")
+    file = add(node, "pia", "--pkcs11", hsm.uri("pia"))
+    rotation = "identity", "rotate", "utility/pia", "--in-file", "--sealed", "--out", "sealed.key"
+    command = [sys.executable, "-m", "twinledger.cli", *rotation, *signing(node, file)]
+    done = subprocess.run(command, input="", capture_output=True, text=True, check=False)
+    assert "token's PIN" in done.stderr
+    assert not Path("sealed.key").exists()
 
 
 def test_a_declined_prompt_ends_a_command_and_blames_no_node(node: SingleNode, agent: Agent):

@@ -47,8 +47,8 @@ twinledger node token --node utility-1 --devnet D --save-certificate node.pem
 @click.option(
     "--grpcurl",
     is_flag=True,
-    help="Print a whole command for a shell. Unless you name a file for the certificates, they are"
-    " written to NODE.twinledger.pem.",
+    help="Print a whole command, for the shell's eval. Unless you name a file for the certificates,"
+    " they are written to NODE.twinledger.pem.",
 )
 @click.option("--data", metavar="JSON", help="With --grpcurl and a METHOD: the request.")
 def token(

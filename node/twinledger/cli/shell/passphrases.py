@@ -3,11 +3,15 @@
 import os
 import sys
 from pathlib import Path
+from typing import Any, Final
 
 import click
 
 from twinledger.credentials.external.reference import needs_pin
 from twinledger.credentials.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
+from twinledger.ledger.errors import Code, LedgerError
+
+_SERVED_AS_PIN: Final = "twinledger.cli.served_as_pin"
 
 sealed_option = click.option(
     "--sealed",
@@ -23,14 +27,17 @@ def ask_passphrase(path: Path) -> bytes:
     Raises:
         LedgerError: KEY_LOCKED when the environment has none and this is no terminal.
     """
+    if needs_pin(path):
+        return ask_pin(path)
     if _is_set() or not sys.stdin.isatty():
         return passphrase_of_environment(path)
-    return _prompt(f"{'PIN' if needs_pin(path) else 'Passphrase'} of {path}", twice=False)
+    return _prompt(f"Passphrase of {path}", twice=False)
 
 
 def ask_pin(path: Path) -> bytes:
-    """Does the same for the PIN of the token that a new key file is to refer to."""
+    """Does the same for the PIN of the token that a key file refers to."""
     if _is_set() or not sys.stdin.isatty():
+        _meta()[_SERVED_AS_PIN] = True
         return passphrase_of_environment(path)
     return _prompt(f"PIN of {path}", twice=False)
 
@@ -39,13 +46,25 @@ def new_passphrase(path: Path, sealed: bool) -> bytes | None:
     """Returns the passphrase for a new key file, or None if it is not to be sealed.
 
     Raises:
-        LedgerError: KEY_LOCKED when the environment has none and this is no terminal.
+        LedgerError: without a terminal, KEY_LOCKED if the environment has none, and CONFIG_INVALID
+            if it has a token's PIN.
     """
     if not sealed:
         return None
-    if _is_set() or not sys.stdin.isatty():
+    is_terminal = sys.stdin.isatty()
+    if _meta().get(_SERVED_AS_PIN):
+        # Whoever copied the file could guess a short PIN, and would then have the token's too.
+        if not is_terminal:
+            detail = f"{path} must not be sealed with the token's PIN; run this on a terminal"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+    elif _is_set() or not is_terminal:
         return passphrase_of_environment(path)
     return _prompt("New passphrase", twice=True)
+
+
+def _meta() -> dict[str, Any]:
+    ctx = click.get_current_context(silent=True)
+    return ctx.meta if ctx else {}
 
 
 def _is_set() -> bool:
