@@ -47,7 +47,7 @@ class KeyFile:
     def secret(self) -> bytes:
         """Returns the bytes, or raises KEY_EXPOSED if other users can read them."""
         mode = stat.S_IMODE(self.status.st_mode)
-        if mode & 0o077 and not _is_mounted_secret(self.status):
+        if mode & 0o077 and not is_mounted_secret(self.status):
             raise LedgerError(Code.KEY_EXPOSED, f"the mode of {self.path} is {mode:04o}")
         return self.raw
 
@@ -186,7 +186,7 @@ def unusable(path: Path, why: str) -> LedgerError:
     return LedgerError(Code.CONFIG_INVALID, f"key file {path}: {why.rstrip('.')}")
 
 
-def _is_mounted_secret(status: os.stat_result) -> bool:
+def is_mounted_secret(status: os.stat_result) -> bool:
     """Returns whether a file is read-only to this process, and shared only with a group of its own.
 
     That is how Kubernetes mounts a Secret for a pod with an `fsGroup`.
