@@ -48,16 +48,25 @@ class _Metrics(Collector):
 
 @asynccontextmanager
 async def serving_metrics(
-    host: str, port: int, outbox: Outbox, further: Callable[[], Iterable[Metric]]
+    host: str,
+    port: int,
+    outbox: Outbox,
+    further: Callable[[], Iterable[Metric]],
+    why_not_ready: Callable[[], str],
 ) -> AsyncIterator[None]:
-    """Answers for every path with the metrics of an outbox, and `further` ones.
+    """Answers /readyz, and every other path with the metrics of an outbox and `further` ones.
+
+    `why_not_ready` returns an empty text while the connector is ready.
 
     Raises:
         LedgerError: CONFIG_INVALID if it cannot listen there.
     """
     metrics = _Metrics(outbox, further)
 
-    async def answer(_path: str) -> Answer:
+    async def answer(path: str) -> Answer:
+        if path == "/readyz":
+            status = HTTPStatus.SERVICE_UNAVAILABLE if (cause := why_not_ready()) else HTTPStatus.OK
+            return Answer(status, f"{cause or 'ok'}\n".encode())
         return Answer(HTTPStatus.OK, generate_latest(metrics), CONTENT_TYPE_LATEST)
 
     with listening_socket(host, port, "metrics.listen") as listener:

@@ -23,7 +23,7 @@ from typing import Final
 
 import psutil
 
-from twinledger.files.settings import setting_variables
+from twinledger.files.settings import PREFIXES, setting_variables
 from twinledger.ledger.errors import Code, LedgerError
 
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
@@ -308,10 +308,11 @@ def log_tail(log: Path, bytes_max: int = _LOG_TAIL_BYTES) -> str:
 def child_environment() -> dict[str, str]:
     """Returns an environment in which a child imports the same sources as this process.
 
-    It lacks the variables that override settings, which are meant for a node of the user's own.
+    It lacks the variables that override settings, which are meant for the user's own programs.
     """
     paths = (str(Path(each).absolute()) for each in sys.path if each)
-    kept = {name: os.environ[name] for name in os.environ.keys() - setting_variables()}
+    overriding = {name for prefix in PREFIXES for name in setting_variables(prefix)}
+    kept = {name: os.environ[name] for name in os.environ.keys() - overriding}
     return {**kept, "PYTHONPATH": os.pathsep.join(paths)}
 
 

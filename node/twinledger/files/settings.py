@@ -12,7 +12,11 @@ from pydantic import BaseModel, ConfigDict, ValidationError
 from twinledger.files.text import plain_text
 from twinledger.ledger.errors import Code, LedgerError
 
-_PREFIX: Final = "TWINLEDGER_"
+NODE_PREFIX: Final = "TWINLEDGER_"
+MIRROR_PREFIX: Final = "TWINLEDGER_MIRROR_"
+MQTT_PREFIX: Final = "TWINLEDGER_MQTT_"
+PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, NODE_PREFIX)
+"""The first of these with which a variable begins says which program it is for."""
 _NONE: Final = MappingProxyType[str, str]({})
 
 
@@ -52,34 +56,45 @@ def read_settings(
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error, variables)}") from error
 
 
-def setting_variables() -> dict[str, str]:
-    """Returns the environment's variables of the form TWINLEDGER_TABLE__KEY.
+def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
+    """Returns one program's variables from the environment: its prefix, and then TABLE__KEY.
 
     The two underscores set them apart from those that Kubernetes defines for each service.
     """
-    names = [name for name in os.environ if name.startswith(_PREFIX) and "__" in name]
+    names = [name for name in os.environ if _prefix_of(name) == prefix and "__" in name]
     return {name: os.environ[name] for name in sorted(names)}
+
+
+def _prefix_of(variable: str) -> str:
+    return next(filter(variable.startswith, PREFIXES), "")
 
 
 def _place_of(variable: str) -> list[str]:
     """Returns the table and the key that a variable sets. An empty key means the whole table."""
-    return variable.removeprefix(_PREFIX).lower().split("__", 1)
+    return variable.removeprefix(_prefix_of(variable)).lower().split("__", 1)
 
 
 def _override(content: dict[str, Any], variable: str, text: str) -> None:
-    """Sets a variable's value. An empty one restores the default; `{...}` is a table of TOML."""
+    """Sets a variable's value. An empty one restores the default; tables and lists are TOML."""
     table, key = _place_of(variable)
+    is_list = text.startswith("[") and text.rstrip().endswith("]")  # unlike [::1]:7101
     try:
-        value = tomllib.loads(f"value = {text}")["value"] if text.startswith("{") else text
+        is_toml = is_list or text.startswith("{")
+        value = tomllib.loads(f"value = {text}")["value"] if is_toml else text
     except tomllib.TOMLDecodeError as error:
-        detail = f'{variable}: write a table like {{ name = "value" }}'
-        raise LedgerError(Code.CONFIG_INVALID, detail) from error
+        example = 'a list like ["value"]' if is_list else 'a table like { name = "value" }'
+        raise LedgerError(Code.CONFIG_INVALID, f"{variable}: write {example}") from error
     if not key:
-        content[table] = value or {}
+        content[table] = value
+        if not text:
+            del content[table]
     elif isinstance(settings := content.setdefault(table, {}), dict):
         settings[key] = value
         if not text:
             del settings[key]
+    elif isinstance(settings, list):
+        detail = f"{variable}: {table} is a list, so set it as a whole"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
 def _sentences(error: ValidationError, variables: Mapping[str, str]) -> str:

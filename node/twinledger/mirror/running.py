@@ -5,6 +5,8 @@ import logging
 import signal
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -13,6 +15,7 @@ from fastapi.responses import PlainTextResponse
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
+from twinledger.metrics import plain_http
 from twinledger.mirror import explorer, tiles
 from twinledger.mirror.aas import routes as aas
 from twinledger.mirror.api import routes
@@ -53,8 +56,11 @@ async def run(
     database_url: str,
     settings: Settings,
     on_serving: Callable[[str], None],
+    probes: tuple[str, int] | None = None,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
+
+    `probes` is the host and port at which it answers health probes without TLS or a login.
 
     Raises:
         LedgerError: it cannot start, and waiting would not help.
@@ -64,6 +70,7 @@ async def run(
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     async with AsyncExitStack() as stack:
         port = stack.enter_context(server.Port(settings))
+        listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
         status = stack.enter_context(StatusFile(folder, port.url))
         database = Database.open(database_url)
         stack.callback(database.close)
@@ -72,12 +79,14 @@ async def run(
         await follower.open()
         mirror = Mirror(database, follower)
         stack.callback(mirror.close)
-        parts = (
+        parts = [
             follower.run(),
             server.serve(whole_application(mirror, settings), port),
             _keep_reporting(status, follower),
             stop.wait(),
-        )
+        ]
+        if listener:
+            parts.append(plain_http.serve(listener, partial(_answer_probe, mirror)))
         tasks = [asyncio.create_task(part) for part in parts]
         stack.push_async_callback(cancel_and_wait, *tasks)
         on_serving(port.url)
@@ -85,6 +94,18 @@ async def run(
         for task in ended:
             task.result()
     _logger.info("stopped")
+
+
+async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
+    """Names only the code of an error, because its text may name the database."""
+    if path not in ("/livez", "/readyz"):
+        return plain_http.Answer(HTTPStatus.NOT_FOUND, b"This port has /livez and /readyz.\n")
+    if path == "/readyz":
+        try:
+            await mirror.require_ready()
+        except LedgerError as error:
+            return plain_http.Answer(HTTPStatus.SERVICE_UNAVAILABLE, f"{error.code}\n".encode())
+    return plain_http.Answer(HTTPStatus.OK, b"ok\n")
 
 
 async def _keep_reporting(status: StatusFile, follower: Follower) -> NoReturn:

@@ -185,6 +185,11 @@ def test_a_command_goes_out_and_its_answer_comes_back(connector, broker, ledger)
     assert (outcome.result, outcome.answered_by) == (90, (GATEWAY,))
 
 
+def test_a_connector_that_has_subscribed_is_ready(connector, metrics_address) -> None:
+    with urllib.request.urlopen(f"http://{metrics_address}/readyz") as response:
+        assert response.read() == b"ok\n"
+
+
 def test_the_metrics_count_messages(connector, broker, metrics_address) -> None:
     def sample(name: str) -> float:
         with urllib.request.urlopen(f"http://{metrics_address}/metrics") as response:

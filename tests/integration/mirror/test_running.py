@@ -1,7 +1,9 @@
 """`twinledger mirror run`, `status` and `check`, with a real process."""
 
+import http.client
 import subprocess
 import sys
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +14,7 @@ from tests.support.cli.user import WITHIN_S, User, until
 from tests.support.mirror.followed import Followed
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
+from tests.support.nodes.single_node import free_address
 from twinledger.client import Profile
 from twinledger.client import operations as op
 
@@ -45,6 +48,31 @@ def test_the_database_may_come_from_the_environment_and_its_password_is_never_pr
     output += user.fail("DATABASE_UNAVAILABLE", "mirror", "check", *served.where)
     assert "postgresql://127.0.0.1:1/ledger" in output
     assert "hunter2" not in output
+
+
+def test_a_mistyped_variable_or_address_of_probes_is_refused(served: MirrorRun):
+    user = User(TWINLEDGER_MIRROR__REQUIRE_LOGINS="true")
+    user.fail("TWINLEDGER_MIRROR__REQUIRE_LOGINS", "mirror", "run", *served.where)
+    User().fail("--probes is HOST:PORT", "mirror", "run", "--probes", "7481", *served.where)
+
+
+@pytest.mark.full
+def test_probes_need_no_login_and_fail_while_the_database_is_down(served: MirrorRun, tmp_path):
+    address = free_address()
+
+    def get(path: str) -> tuple[int, str]:
+        with closing(http.client.HTTPConnection(address, timeout=WITHIN_S)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode().strip()
+
+    folder, options = tmp_path / "mirror", ("--require-login", "--probes", address)
+    User().type("mirror", "login", "add", "ana", "utility/admin", "--generate", "--dir", folder)
+    with MirrorRun(served.layout, folder, *options):
+        until(lambda: get("/readyz") == (200, "ok"), "a ready mirror")
+        assert get("/api/v1/twins")[0] == 404
+    with MirrorRun(served.layout, folder, *options, database="postgresql://127.0.0.1:1/ledger"):
+        assert (get("/livez"), get("/readyz")) == ((200, "ok"), (503, "MIRROR_NOT_READY"))
 
 
 @pytest.mark.full

@@ -8,7 +8,12 @@ from typing import Any
 
 import click
 
-from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option
+from twinledger.cli.mirror.options import (
+    DEFAULT_FOLDER,
+    folder_option,
+    logins_option,
+    with_variables,
+)
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
@@ -26,9 +31,11 @@ def login() -> None:
 
 
 def _file_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Adds `--dir` and `--devnet`; the command gets `path`, the file of logins."""
+    """Adds `--dir`, `--logins` and `--devnet`; the command gets `path`, the file of logins."""
 
+    @with_variables
     @folder_option
+    @logins_option
     @click.option(
         "--devnet",
         type=DIRECTORY,
@@ -37,7 +44,8 @@ def _file_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )
     @functools.wraps(command)
     def with_path(folder: Path | None, devnet: Path | None, **kwargs: Any) -> Any:
-        return command(path=(folder or (devnet or Path()) / DEFAULT_FOLDER) / LOGINS_FILE, **kwargs)
+        default = (folder or (devnet or Path()) / DEFAULT_FOLDER) / LOGINS_FILE
+        return command(path=kwargs.pop("logins") or default, **kwargs)
 
     return with_path
 

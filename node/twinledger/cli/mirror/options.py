@@ -10,8 +10,9 @@ import click
 from click.core import ParameterSource
 
 from twinledger.cli.shell.connection import Connection, verified_connection_options
-from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.credentials.profile import Profile
+from twinledger.files.settings import MIRROR_PREFIX, setting_variables
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import identify
@@ -20,6 +21,14 @@ from twinledger.mirror.following.link import Source
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
 DEFAULT_FOLDER: Final = "mirror"
 _SQLITE_FILE: Final = "mirror.sqlite"
+_VARIABLES: Final = {
+    f"--{name}": f"{MIRROR_PREFIX}_{name.upper().replace('-', '_')}"
+    for name in (
+        *("as", "node", "timeout", "dir", "database", "listen", "probes"),
+        *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
+    )
+}
+"""The variable of each option of `mirror run`. --profile and --devnet have their own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +46,30 @@ folder_option = click.option(
     help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
 )
 
+logins_option = click.option(
+    "--logins", type=FILE, help="The file of logins. [default: logins.json in the mirror's folder]"
+)
+
+
+def with_variables(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Lets TWINLEDGER_MIRROR__OPTION stand in for each option that `mirror run` has too."""
+    for option in vars(command)["__click_params__"]:
+        if variable := _VARIABLES.get(option.opts[0]):
+            option.envvar = [variable, option.envvar] if option.envvar else variable
+    return command
+
+
+def require_known_variables() -> None:
+    """Raises CONFIG_INVALID for a mistyped variable, which might leave a mirror without logins."""
+    if unknown := setting_variables(MIRROR_PREFIX).keys() - _VARIABLES.values():
+        detail = f"{min(unknown)}: there is no such setting; see docs/operations/mirror.md"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+
 
 def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
 
+    @with_variables
     @verified_connection_options
     @folder_option
     @click.option(

@@ -5,10 +5,18 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.mirror.options import Files, mirror_options, source_of
+from twinledger.cli.mirror.options import (
+    Files,
+    logins_option,
+    mirror_options,
+    require_known_variables,
+    source_of,
+)
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
 from twinledger.node.logs import configure_logs
 
@@ -22,11 +30,15 @@ from twinledger.node.logs import configure_logs
     metavar="HOST:PORT",
     help="Serve here; port 0 takes a free one. Beyond this machine it needs TLS and logins.",
 )
+@click.option(
+    "--probes", metavar="HOST:PORT", help="Serve /livez and /readyz here, without TLS or a login."
+)
 @click.option("--tls-certificate", type=FILE, help="The certificate for HTTPS, with its chain.")
 @click.option("--tls-key", type=FILE, help="That certificate's private key.")
 @click.option(
     "--require-login", is_flag=True, help="Demand a login on this machine too, as behind a proxy."
 )
+@logins_option
 @click.option(
     "--allow-origin",
     multiple=True,
@@ -37,9 +49,11 @@ def run(
     connection: Connection,
     files: Files,
     listen: str,
+    probes: str | None,
     tls_certificate: Path | None,
     tls_key: Path | None,
     require_login: bool,
+    logins: Path | None,
     allow_origin: tuple[str, ...],
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
@@ -48,14 +62,20 @@ def run(
     identity must be an auditor or an admin. It prints its address, and logs JSON lines to standard
     error. It also starts while its node or its database is down, and waits for them. Unless you
     give --timeout, it waits 10 seconds for an answer of its node, not the 30 of other commands.
+
+    A variable such as TWINLEDGER_MIRROR__TLS_KEY, with two underscores, stands in for an option.
     """
-    logins = files.folder / LOGINS_FILE
+    require_known_variables()
+    if probes is not None and not names.is_address(probes):
+        raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
+    logins = logins or files.folder / LOGINS_FILE
     settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)
     source = source_of(connection)
     from twinledger.mirror import running  # slow to import
 
     configure_logs(source.identity.name, "info")
-    asyncio.run(running.run(source, files.folder, files.database, settings, _announce))
+    address = names.host_and_port(probes) if probes else None
+    asyncio.run(running.run(source, files.folder, files.database, settings, _announce, address))
 
 
 def _announce(url: str) -> None:

@@ -57,7 +57,9 @@ async def run(
         connector = _Connector(settings, identity, outbox, on_subscribed)
         listen = settings.metrics.listen
         async with (
-            serving_metrics(*host_and_port(listen), outbox, connector.metrics)
+            serving_metrics(
+                *host_and_port(listen), outbox, connector.metrics, connector.why_not_ready
+            )
             if listen
             else nullcontext()
         ):
@@ -144,6 +146,12 @@ class _Connector:
                 end_if_cancelled()
                 self._outbox.problems.report(publisher.subject, error)
             await asyncio.sleep(_PAUSE_SECONDS_MAX)
+
+    def why_not_ready(self) -> str:
+        """The ledger does not count: while it is away, the outbox keeps the readings."""
+        if self._session is None or not self._session.is_open:
+            return "it is not connected to the broker"
+        return "" if self._subscriptions.has_subscribed else "it has not subscribed yet"
 
     def metrics(self) -> Iterator[Metric]:
         is_open = self._session is not None and self._session.is_open

@@ -1,4 +1,4 @@
-"""The settings of the MQTT connector: one TOML file, checked before anything is opened."""
+"""The settings of the MQTT connector: a TOML file and the environment, checked first."""
 
 import re
 from datetime import UTC, datetime, tzinfo
@@ -7,11 +7,18 @@ from pathlib import Path
 from typing import Annotated, Literal, Self
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from pydantic import AfterValidator, Field, PlainValidator, ValidationInfo, model_validator
+from pydantic import (
+    AfterValidator,
+    BeforeValidator,
+    Field,
+    PlainValidator,
+    ValidationInfo,
+    model_validator,
+)
 
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.dtdl.conversion import unit_named
-from twinledger.files.settings import Section, read_settings
+from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
 from twinledger.ledger.errors import LedgerError
@@ -35,6 +42,10 @@ def _pattern(text: object) -> Pattern:
     if "*" in text.split("/"):
         raise ValueError("* is no wildcard in MQTT: write + for one level, or # for the rest")
     return Pattern(text)
+
+
+def _qos(value: object) -> object:
+    return int(value) if value in ("0", "1") else value  # a variable's value is a text
 
 
 def _json_path(text: str) -> str:
@@ -92,7 +103,7 @@ class BrokerSection(Section):
     subscribe: tuple[Topic, ...] = ()
     """Further topics to listen to, so that those without a mapping are reported."""
     retain_available: bool = True
-    max_qos: Literal[0, 1] = 1
+    max_qos: Annotated[Literal[0, 1], BeforeValidator(_qos)] = 1
     """What the broker takes from a publisher. Only with MQTT 5 does it say so itself."""
 
     @model_validator(mode="after")
@@ -235,9 +246,11 @@ class Settings(Section):
 
 
 def load(path: Path) -> Settings:
-    """Reads and checks a settings file. Its paths are relative to its folder.
+    """Reads and checks a settings file, which the environment overrides.
+
+    Paths are relative to the file's folder.
 
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
-    return read_settings(path, Settings)
+    return read_settings(path, Settings, setting_variables(MQTT_PREFIX))

@@ -55,6 +55,11 @@ class Subscriptions:
         self._silent = self._mapped - self._marked(_HEARD, self._mapped)
         self._replay_ended = outbox.mark(_REPLAY_ENDED) is True
 
+    @property
+    def has_subscribed(self) -> bool:
+        """Whether `on_subscribed` has been called."""
+        return self._on_subscribed is None
+
     def origins(self) -> Origins:
         """Returns the judge of the next connection's messages."""
         return Origins(self._stale, self._wanted, replay_ended=self._replay_ended)

@@ -20,6 +20,7 @@ from typing import Final
 from nacl.exceptions import InvalidkeyError
 from nacl.pwhash import argon2id
 
+from twinledger.credentials.key_files import is_mounted_secret
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
@@ -114,10 +115,11 @@ def read(path: Path) -> dict[str, Login]:
     with errors_naming(path):
         try:
             with path.open("rb") as file:
-                mode, raw = stat.S_IMODE(os.fstat(file.fileno()).st_mode), file.read()
+                status, raw = os.fstat(file.fileno()), file.read()
         except FileNotFoundError:
             return {}
-    if mode & 0o077:
+    mode = stat.S_IMODE(status.st_mode)
+    if mode & 0o077 and not is_mounted_secret(status):
         detail = f"{path} has the mode {mode:04o} and is open to other users; run chmod 600 on it"
         raise LedgerError(Code.CONFIG_INVALID, detail)
     try:

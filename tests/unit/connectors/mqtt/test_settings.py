@@ -6,6 +6,7 @@ import pytest
 
 from twinledger.client import LedgerError
 from twinledger.connectors.mqtt.settings import Settings, load
+from twinledger.node import configuration
 
 HEAD = '[ledger]\nprofile = "p.toml"\n[broker]\naddress = "b:1"\nclient_id = "c"\n'
 
@@ -55,3 +56,75 @@ def test_a_mistake_is_named(tmp_path: Path, rest: str, complaint: str) -> None:
     with pytest.raises(LedgerError, match="CONFIG_INVALID") as raised:
         loaded(tmp_path, rest)
     assert complaint in raised.value.detail
+
+
+WHOLE = {
+    "ledger": {"profile": '"p.toml"', "key": '"k.key"'},
+    "broker": {
+        "address": '"[::1]:1883"',
+        "client_id": '"7"',
+        "version": '"3.1.1"',
+        "tls": "true",
+        "ca_file": '"ca.pem"',
+        "certificate": '"own.pem"',
+        "key": '"own.key"',
+        "username": '"line"',
+        "password_file": '"/run/secrets/password"',
+        "subscribe": '["a/#"]',
+        "retain_available": "false",
+        "max_qos": "0",
+    },
+    "outbox": {
+        "file": '"o.sqlite"',
+        "max_mib": "5",
+        "max_age_seconds": "2.5",
+        "one_by_one": "true",
+        "inherit_from": '"a/old"',
+    },
+    "metrics": {"listen": '"127.0.0.1:7301"'},
+}
+LISTS = {
+    "readings": '[{ topic = "a/{x}", twin = "{x}", series = "s" }]',
+    "publish": '[{ prefix = "p", state = "b/{twin}" }]',
+}
+
+
+def test_every_setting_can_be_given_by_the_environment_instead(tmp_path, monkeypatch) -> None:
+    assert {*WHOLE, *LISTS} == set(Settings.model_fields)
+    lines = [f"{name} = {value}" for name, value in LISTS.items()]
+    for table, settings in WHOLE.items():
+        assert set(settings) == set(Settings.model_fields[table].annotation.model_fields)
+        lines += [f"{table}.{key} = {value}" for key, value in settings.items()]
+    (path := tmp_path / "plant.toml").write_text("\n".join(lines))
+    expected = load(path)
+    path.write_text("")
+    for table, settings in WHOLE.items():
+        for key, value in settings.items():
+            monkeypatch.setenv(f"TWINLEDGER_MQTT_{table}__{key}".upper(), value.strip('"'))
+    for table, value in LISTS.items():
+        monkeypatch.setenv(f"TWINLEDGER_MQTT_{table}__".upper(), value)
+    assert load(path) == expected
+
+
+def test_a_node_a_mirror_and_a_connector_each_take_only_their_variables(tmp_path, monkeypatch):
+    monkeypatch.setenv("TWINLEDGER_LISTEN__", '{ client = "[::1]:1", peer = "[::1]:2" }')
+    monkeypatch.setenv("TWINLEDGER_MIRROR__LISTEN", "127.0.0.1:3")
+    monkeypatch.setenv("TWINLEDGER_MQTT_METRICS__LISTEN", "127.0.0.1:4")
+    assert configuration.load(tmp_path / "node.toml", '[node]\nid = "a-1"').listen.peer == "[::1]:2"
+    assert loaded(tmp_path, mapping("a")).metrics.listen == "127.0.0.1:4"
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("BROKER__ADRESS", "b:1"),
+        ("BROKER__MAX_QOS", "2"),
+        ("BROKER__SUBSCRIBE", "[a/#]"),
+        ("BROKER__SUBSCRIBE", "a/#"),
+        ("READINGS__TOPIC", "b"),
+    ],
+)
+def test_a_faulty_variable_is_refused_and_named(tmp_path, monkeypatch, name, value) -> None:
+    monkeypatch.setenv(f"TWINLEDGER_MQTT_{name}", value)
+    with pytest.raises(LedgerError, match=f"TWINLEDGER_MQTT_{name}"):
+        loaded(tmp_path, mapping("a"))

@@ -73,6 +73,12 @@ def test_a_damaged_file_admits_nobody_is_logged_once_and_is_not_overwritten(path
     assert path.read_text() == content
 
 
+def test_a_file_that_is_mounted_as_a_secret_is_read(path):
+    logins.add(path, "ana", "utility/ana", PASSWORD)
+    path.chmod(0o440)
+    assert list(logins.read(path)) == ["ana"]
+
+
 def test_a_file_that_other_users_can_read_is_refused(path):
     logins.add(path, "ana", "utility/ana", PASSWORD)
     path.chmod(0o640)

@@ -1,0 +1,34 @@
+"""The environment stands in for the options of `mirror run`."""
+
+from pathlib import Path
+
+from tests.support.cli.user import User
+from twinledger.cli.mirror.run import run
+from twinledger.devnet.process import child_environment
+
+
+def test_every_option_has_a_variable() -> None:
+    without = {option.opts[0] for option in run.params if not option.envvar}
+    assert without == {"--devnet", "--profile"}  # `find_target` reads their variables
+
+
+def test_variables_are_read_as_options_and_the_command_line_wins(monkeypatch) -> None:
+    monkeypatch.setenv("TWINLEDGER_MIRROR__LISTEN", "127.0.0.1:1")
+    monkeypatch.setenv("TWINLEDGER_MIRROR__REQUIRE_LOGIN", "true")
+    monkeypatch.setenv("TWINLEDGER_MIRROR__TLS_KEY", "tls.key")
+    monkeypatch.setenv("TWINLEDGER_MIRROR__ALLOW_ORIGIN", "https://a.example https://b.example")
+    values = run.make_context("run", ["--listen", "127.0.0.1:2"]).params
+    assert (values["listen"], values["tls_key"]) == ("127.0.0.1:2", Path("tls.key"))
+    assert values["require_login"] is True
+    assert values["allow_origin"] == ("https://a.example", "https://b.example")
+
+
+def test_logins_go_to_the_file_that_the_mirror_reads(tmp_path: Path) -> None:
+    user = User(TWINLEDGER_MIRROR__LOGINS=str(tmp_path / "other.json"))
+    user.type("mirror", "login", "add", "ana", "utility/ana", "--generate")
+    assert "ana" in (tmp_path / "other.json").read_text()
+
+
+def test_a_devnets_mirror_ignores_the_variables(monkeypatch) -> None:
+    monkeypatch.setenv("TWINLEDGER_MIRROR__REQUIRE_LOGIN", "true")
+    assert "TWINLEDGER_MIRROR__REQUIRE_LOGIN" not in child_environment()
