@@ -62,6 +62,7 @@ APART = [
     OPERATIONS / "evidence.md",  # needs a liar
     OPERATIONS / "founding.md",  # test_companies.py
     OPERATIONS / "tunnel.md",  # likewise
+    OPERATIONS / "containers.md",  # test_containers.py
 ]
 PRACTICE = "a-devnet-to-practise-on"
 LIAR = (str(Path(__file__).with_name("lying_witness_node.py")),)

@@ -1,0 +1,70 @@
+# docs/operations/containers.md shows how to make the ConfigMap and the Secrets.
+
+# Required: the image that you built from scripts/deploy/Dockerfile, with its tag or digest.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Required: a ConfigMap with genesis.json and profile.toml, and for a newcomer join.json.
+# The profile may be your admin.toml: it holds no key, and the key file that it names is ignored.
+ledgerConfigMap: ""
+
+# The class of all volumes; empty for the cluster's default. It must honour fsync, so no NFS.
+storageClass: ""
+
+node:
+  # Required: the node's id on the ledger.
+  id: ""
+  # Required: a Secret with the files of the node's folder `keys`.
+  keysSecret: ""
+  # A Secret whose `identity.key` is an operator's key. With it the node drains before each stop.
+  operatorSecret: ""
+  drainSeconds: 30
+  storage: 100Gi
+  # The content keys have their own volume, so that backup tools can leave it out.
+  contentKeysStorage: 10Gi
+  # Their external addresses and ports must be those that the ledger records for this node.
+  peerService: { type: LoadBalancer, port: 7201, annotations: {}, loadBalancerSourceRanges: [] }
+  clientService: { type: LoadBalancer, port: 7101, annotations: {}, loadBalancerSourceRanges: [] }
+  # Settings, such as TWINLEDGER_STORAGE__KEEP_BLOCKS: "100000". Keep passwords out of them.
+  env: {}
+  resources:
+    requests: { cpu: "1", memory: 1Gi }
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+
+mirror:
+  enabled: false
+  # Required: a Secret whose `identity.key` is an auditor's key.
+  identitySecret: ""
+  # A Secret whose `url` is postgresql://...; without it the mirror uses SQLite on its volume.
+  databaseSecret: ""
+  # A Secret of the type kubernetes.io/tls, and one with the logins.json of `mirror login add`.
+  # Without the two, the mirror has no Service, and `kubectl port-forward` reaches it.
+  tlsSecret: ""
+  loginsSecret: ""
+  service: { type: ClusterIP, port: 7443, annotations: {}, loadBalancerSourceRanges: [] }
+  storage: 20Gi
+  env: {}
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+
+connector:
+  enabled: false
+  # Required: a Secret whose `identity.key` is a device's key.
+  identitySecret: ""
+  # A Secret with the broker's password, certificates and keys. It is mounted at /run/secrets/broker.
+  brokerSecret: ""
+  # Required: the connector's TOML. The chart sets ledger.profile, outbox.file and metrics.listen.
+  settings: ""
+  storage: 2Gi
+  env: {}
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
