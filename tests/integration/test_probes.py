@@ -112,7 +112,9 @@ def probed(world: Probed) -> Probed:
 
 def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed):
     until(probed.is_serving)
-    probed.command("drain")
+    config, layout = probed.devnet.process(probed.node).config, probed.devnet.layout
+    key = layout.path / "keys" / f"{probed.node.member}.admin.key"
+    assert answer("node", "drain", "--config", config, "--key", key)["safe_to_stop"]
     until(lambda: "taken out of service" in probed.get("/readyz")[1])
     assert (probed.is_serving(), probed.get("/livez")[0]) == (False, 200)
     assert probed.command("status")["ready"] is False

@@ -10,6 +10,7 @@ from twinledger.client.connection.nodes import Endpoint
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
+from twinledger.credentials.profile import Profile, TrustedNode
 from twinledger.files import durable, paths
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.files.user_files import errors_naming
@@ -123,6 +124,19 @@ def _recorded(table: str, key: str, default: str = "") -> str:
     """Returns the line for a folder that the environment names, or else for its default."""
     folder = os.environ.get(f"TWINLEDGER_{table}__{key}".upper()) or default
     return f"{key} = {json.dumps(folder, ensure_ascii=False)}\n" if folder else ""
+
+
+def own_profile(config: Path) -> Profile:
+    """Returns a profile with only the node of a settings file, at the address where it listens.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, KEY_EXPOSED, GENESIS_INVALID.
+    """
+    settings, endpoints = load(config), own_endpoints(config)
+    certificates = tuple(each.certificate for each in endpoints if each.certificate)
+    node = TrustedNode(settings.node.id, settings.listen.client, settings.listen.peer, certificates)
+    chain_id = load_genesis(settings.node.genesis).chain_id
+    return Profile(chain_id, (node,), insecure=settings.transport.insecure)
 
 
 def own_endpoints(config: Path) -> list[Endpoint]:

@@ -115,17 +115,23 @@ def transfer_leadership(to: str | None, call: bool, operated: Operated) -> None:
 @exampled_command(
     example="""
 twinledger node drain --node utility-1 --devnet D
+twinledger node drain --config node/node.toml --key operator.key
 twinledger node drain --node utility-1 --undo --profile operator.toml
 """,
 )
 @click.option("--undo", is_flag=True, help="Accept writes again instead.")
-@_operated_options
-def drain(undo: bool, operated: Operated) -> None:
+@click.option("--config", type=FILE, help="The node's node.toml: call it where it listens.")
+@partial(_operated_options, required=False)
+def drain(undo: bool, config: Path | None, operated: Operated | None) -> None:
     """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
     Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
     the node goes on preparing. A restart or --undo puts it back into service.
     """
+    if config is not None and operated is None:
+        operated = _of_config(config)
+    elif config is not None or operated is None:
+        raise click.UsageError("name the node by --config or by --node")
     operated.run(lambda node: node.take_writes() if undo else node.drain())
     if wants_json():
         print_json({"draining": not undo, "safe_to_stop": not undo})
@@ -177,6 +183,16 @@ def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | 
     if others:
         click.echo()
         print_table(("OTHER NODE", "SHUTS OUT"), [(n, _listed(m)) for n, m in others.items()])
+
+
+def _of_config(config: Path) -> Operated:
+    """Returns the node of a settings file, with the caller of the current command's options."""
+    from twinledger.maintenance.node_folder import own_profile
+
+    options, trusted = click.get_current_context().params, own_profile(config)
+    name = trusted.nodes[0].node_id
+    identity = find_caller(options["devnet"], options["profile"], options["key"], name)
+    return Operated(name, trusted, identity, options["timeout_seconds"])
 
 
 def _listed(members: Sequence[str] | None) -> str:

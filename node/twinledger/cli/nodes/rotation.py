@@ -89,7 +89,10 @@ def rotate_key(
         return
     click.echo(f"Recorded certificate {fingerprint(done.certificate)} in block {done.height}.")
     if done.presented is False:
-        click.echo("The node does not show it yet; its log says why.")
+        click.echo(
+            "The node does not show it yet. If it runs on a copy of the folder of keys, such as a"
+            " Secret, update that copy. Otherwise its log says why."
+        )
     elif done.presented is None and not renew and not settings.transport.insecure:
         click.echo("The node does not answer; it takes the new key into use when it runs again.")
 

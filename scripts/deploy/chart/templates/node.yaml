@@ -59,16 +59,16 @@
             preStop:
               exec:
                 command:
-                  - sh
-                  - -euc
-                  - |
-                    # The public address no longer leads to a pod that is being deleted.
-                    sed -e '/^key *=/d' \
-                        -e '/^id = "{{ $node.id }}"/,/^client_address/s/^\(client_address\).*/\1 = "127.0.0.1:7101"/' \
-                        /etc/twinledger/profile.toml > /tmp/profile.toml
-                    exec timeout --signal=KILL {{ add $node.drainSeconds 10 }} \
-                        twinledger node drain --node {{ $node.id }} --timeout {{ $node.drainSeconds }} \
-                        --profile /tmp/profile.toml --key /run/secrets/operator/identity.key
+                  - timeout
+                  - --signal=KILL
+                  - {{ add $node.drainSeconds 10 | quote }}
+                  - twinledger
+                  - node
+                  - drain
+                  # The public address no longer leads to a pod that is being deleted.
+                  - --config=/var/lib/twinledger/node.toml
+                  - --key=/run/secrets/operator/identity.key
+                  - --timeout={{ $node.drainSeconds }}
           {{- end }}
           volumeMounts:
             {{- include "twinledger.mounts" . | nindent 12 }}
