@@ -17,6 +17,7 @@ from twinledger.cli.shell.output import (
     print_json,
     print_json_line,
     print_table,
+    print_warnings,
     wants_json,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -24,6 +25,7 @@ from twinledger.connectors import Problem, read_rejections, read_status, request
 from twinledger.connectors.mqtt.settings import Settings, load
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.files.settings import MQTT_PREFIX, spelling_warnings, variables_of
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -58,6 +60,7 @@ def mqtt(config: Path, check: bool) -> None:
     Each problem is written to standard error once. Killing it is always safe. With --json
     every report is one object on a line of standard output.
     """
+    print_warnings(spelling_warnings(variables_of(Settings, MQTT_PREFIX)))
     settings = load(config)
     key = settings.ledger.key or Profile.load(settings.ledger.profile).key
     if key is None:

@@ -2,10 +2,10 @@
 
 import os
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, get_args
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
@@ -63,6 +63,26 @@ def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
     """
     names = [name for name in os.environ if _prefix_of(name) == prefix and "__" in name]
     return {name: os.environ[name] for name in sorted(names)}
+
+
+def variables_of(model: type[Section], prefix: str = NODE_PREFIX) -> list[str]:
+    """Returns the variable of every setting in a file's tables."""
+    return [
+        f"{prefix}{table}__{key}".upper()
+        for table, field in model.model_fields.items()
+        for kind in get_args(field.annotation) or [field.annotation]
+        for key in getattr(kind, "model_fields", ())
+    ]
+
+
+def spelling_warnings(variables: Iterable[str]) -> list[str]:
+    """Warns of these variables where the environment has them with one underscore for two.
+
+    They are not refused, because a user's own script may have such a name.
+    """
+    spellings = {name.replace("__", "_"): name for name in variables if name not in os.environ}
+    wrong = sorted(spellings.keys() & os.environ.keys())
+    return [f"{name} is ignored. The setting is {spellings[name]}." for name in wrong]
 
 
 def _prefix_of(variable: str) -> str:

@@ -11,8 +11,9 @@ from click.core import ParameterSource
 
 from twinledger.cli.shell.connection import Connection, verified_connection_options
 from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.output import print_warnings
 from twinledger.credentials.profile import Profile
-from twinledger.files.settings import MIRROR_PREFIX, setting_variables
+from twinledger.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import identify
@@ -61,6 +62,7 @@ def with_variables(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def require_known_variables() -> None:
     """Raises CONFIG_INVALID for a mistyped variable, which might leave a mirror without logins."""
+    print_warnings(spelling_warnings({*_VARIABLES.values()} - {_VARIABLES["--database"]}))
     if unknown := setting_variables(MIRROR_PREFIX).keys() - _VARIABLES.values():
         detail = f"{min(unknown)}: there is no such setting; see docs/operations/mirror.md"
         raise LedgerError(Code.CONFIG_INVALID, detail)

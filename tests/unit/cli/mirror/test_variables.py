@@ -3,8 +3,12 @@
 from pathlib import Path
 
 from tests.support.cli.user import User
+from twinledger.cli.mirror.options import require_known_variables
 from twinledger.cli.mirror.run import run
+from twinledger.connectors.mqtt.settings import Settings
 from twinledger.devnet.process import child_environment
+from twinledger.files.settings import MQTT_PREFIX, spelling_warnings, variables_of
+from twinledger.node.configuration import Configuration
 
 
 def test_every_option_has_a_variable() -> None:
@@ -32,3 +36,18 @@ def test_logins_go_to_the_file_that_the_mirror_reads(tmp_path: Path) -> None:
 def test_a_devnets_mirror_ignores_the_variables(monkeypatch) -> None:
     monkeypatch.setenv("TWINLEDGER_MIRROR__REQUIRE_LOGIN", "true")
     assert "TWINLEDGER_MIRROR__REQUIRE_LOGIN" not in child_environment()
+
+
+def test_a_variable_with_one_underscore_too_few_is_named(monkeypatch, capsys) -> None:
+    for name in ("MIRROR_REQUIRE_LOGIN", "MIRROR_DATABASE", "LISTEN_HTTP", "MQTT_METRICS_LISTEN"):
+        monkeypatch.setenv(f"TWINLEDGER_{name}", "1")
+    monkeypatch.setenv("TWINLEDGER_NODE_PORT", "tcp://10.0.0.1:7101")  # as Kubernetes sets it
+    with run.make_context("run", []):
+        require_known_variables()
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert warning.endswith("is ignored. The setting is TWINLEDGER_MIRROR__REQUIRE_LOGIN.")
+    for known, name in (
+        (variables_of(Configuration), "TWINLEDGER_LISTEN_HTTP"),
+        (variables_of(Settings, MQTT_PREFIX), "TWINLEDGER_MQTT_METRICS_LISTEN"),
+    ):
+        assert [each.split()[0] for each in spelling_warnings(known)] == [name]
