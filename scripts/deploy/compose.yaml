@@ -12,7 +12,7 @@ x-twinledger: &twinledger
   security_opt: ["no-new-privileges:true"]
   volumes:
     - ledger:/var/lib/twinledger
-    - ./trial:/etc/twinledger:ro
+    - ./trial:/etc/twinledger:ro,z
 
 x-healthcheck: &healthcheck
   interval: 5s
@@ -116,7 +116,7 @@ services:
     command: [mosquitto, -c, /mosquitto/config/mosquitto.conf]
     volumes:
       - broker:/mosquitto/data
-      - ./trial/mosquitto.conf:/mosquitto/config/mosquitto.conf:ro
+      - ./trial/mosquitto.conf:/mosquitto/config/mosquitto.conf:ro,z
     ports: ["127.0.0.1:1883:1883"]
 
   # The command line, as plant/admin: docker compose run --rm cli twin list

@@ -112,7 +112,7 @@ def test_each_service_leads_to_a_port_of_one_pod_and_keeps_the_callers_addresses
     peer, client = services["a-node-peer"], services["a-node-client"]
     assert peer["externalTrafficPolicy"] == client["externalTrafficPolicy"] == "Local"
     assert peer["publishNotReadyAddresses"]
-    assert "publishNotReadyAddresses" not in client
+    assert client["publishNotReadyAddresses"], "an operator must reach a node that is not ready"
     assert [pod["spec"]["enableServiceLinks"] for pod in pods] == [False] * 3
 
 
@@ -216,6 +216,7 @@ def test_the_trial_runs_and_a_newcomer_joins_it_from_the_chart(
     the_trial_keeps_its_data(compose)
     the_members_admit_the_lab(compose, cluster)
     type_section("one-member-in-kubernetes", cluster.type)
+    type_section("working-on-a-stopped-node", cluster.type)
     type_section("draining-the-mirror-and-the-connector", cluster.type)
     cluster.pods["lab-node-0"].wait_until_ready()
     cluster.type("twinledger twin create scale-1 --node lab-1 --profile lab/admin.toml")

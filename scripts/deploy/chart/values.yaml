@@ -10,6 +10,7 @@ imagePullSecrets: []
 ledgerConfigMap: ""
 
 # The class of all volumes; empty for the cluster's default. It must honour fsync, so no NFS.
+# The class and the sizes cannot change after installing; enlarge the PersistentVolumeClaim instead.
 storageClass: ""
 
 node:
@@ -20,8 +21,11 @@ node:
   # A Secret whose `identity.key` is an operator's key. With it the node drains before each stop.
   operatorSecret: ""
   drainSeconds: 30
+  # Keeps the node stopped, so that commands in the container `setup` can work on its volumes.
+  maintenance: false
   storage: 100Gi
   # The content keys have their own volume, so that backup tools can leave it out.
+  # Each private value or file takes up to two inodes, and ext4 has 65,536 for each GiB.
   contentKeysStorage: 10Gi
   # Their external addresses and ports must be those that the ledger records for this node.
   peerService: { type: LoadBalancer, port: 7201, annotations: {}, loadBalancerSourceRanges: [] }
@@ -42,6 +46,7 @@ mirror:
   databaseSecret: ""
   # A Secret of the type kubernetes.io/tls, and one with the logins.json of `mirror login add`.
   # Without the two, the mirror has no Service, and `kubectl port-forward` reaches it.
+  # The mirror reads the certificate at its start, so restart it after a renewal.
   tlsSecret: ""
   loginsSecret: ""
   service: { type: ClusterIP, port: 7443, annotations: {}, loadBalancerSourceRanges: [] }

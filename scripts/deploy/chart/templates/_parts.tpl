@@ -181,8 +181,9 @@ spec:
   externalTrafficPolicy: Local
   loadBalancerSourceRanges: {{ toJson .service.loadBalancerSourceRanges }}
   {{- end }}
-  {{- if eq .port "peer" }}
-  # A node becomes ready only after its peers have reached it.
+  {{- if eq .name "node" }}
+  # A node becomes ready only after its peers have reached it. One that is not ready still serves
+  # reads and its operator, and clients choose another node by themselves.
   publishNotReadyAddresses: true
   {{- end }}
   selector: {{- include "twinledger.labels" . | nindent 4 }}

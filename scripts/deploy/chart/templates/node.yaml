@@ -28,6 +28,10 @@
             - sh
             - -euc
             - |
+              {{- if $node.maintenance }}
+              echo "The node stays stopped, because node.maintenance is set."
+              exec sleep infinity
+              {{- end }}
               if [ -e node.toml ]; then exit; fi
               echo "This volume holds no node. If $TWINLEDGER_NODE__ID has never run, initialise it:"
               echo "see 'helm get notes {{ .Release.Name }}'. If it has ever run, do not: restore no"
@@ -38,6 +42,7 @@
           env: {{- include "twinledger.env" (list $settings $node.env) | nindent 12 }}
           volumeMounts:
             {{- include "twinledger.mounts" . | nindent 12 }}
+            - { name: content-keys, mountPath: /var/lib/twinledger-keys }
             {{- include "twinledger.secretMounts" (dict "keys" $keys) | nindent 12 }}
       containers:
         - name: node
