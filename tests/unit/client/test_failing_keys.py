@@ -88,6 +88,22 @@ def test_a_round_that_waited_for_a_key_is_repeated_and_never_taken_for_silence(s
     assert asyncio.run(story()) == ({28} if slow_rounds == 1 else "KEY_UNAVAILABLE")
 
 
+def test_a_slow_round_in_which_all_answer_is_the_only_one():
+    tokens = ReadTokens(None)
+
+    async def read(_node: RemoteNode, _seconds: float) -> tuple[int, None]:
+        tokens.signing_seconds += 30
+        return 28, None
+
+    async def story() -> None:
+        nodes = Nodes(ENDPOINTS, tokens)
+        assert await ask_all(nodes, read, 3)
+        await nodes.close()
+
+    asyncio.run(story())
+    assert tokens.signing_seconds == 30 * len(ENDPOINTS)
+
+
 def test_batches_fit_ssh_agent_even_if_the_ledger_takes_larger_ones():
     room = Room.of(Limits(max_transaction_bytes=1 << 20))
     batches = list(room.pack((str(n), Cost(100_000, 1), n) for n in range(5)))

@@ -39,23 +39,13 @@ async def ask_all(
 ) -> list[ReportedAnswer[Answer]]:
     """Returns one answer per member, leaving out nodes that time out or return an error.
 
-    A key that waits for a person uses up the nodes' time. Such a round is repeated with the tokens
-    that it has signed.
+    A key that waits for a person uses up the nodes' time. After such a round the silent nodes are
+    asked again, with the tokens that it has signed.
 
     Raises:
         NotSigned: the key failed, or was too slow in every round.
     """
-    for _ in range(_ROUNDS_MAX):
-        signing_before = nodes.signing_seconds
-        answers = await _ask_once(nodes, read, seconds)
-        if nodes.signing_seconds - signing_before < _SLOW_SIGNING_SECONDS:
-            return answers
-    raise NotSigned(Code.KEY_UNAVAILABLE, "it signs too slowly to ask all members at once")
 
-
-async def _ask_once(
-    nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]], seconds: float
-) -> list[ReportedAnswer[Answer]]:
     async def ask(alternatives: list[RemoteNode]) -> tuple[str, ReportedAnswer[Answer]] | None:
         deadline = Deadline(seconds)  # for the node, not for each of its certificates
         for node in alternatives:
@@ -71,10 +61,17 @@ async def _ask_once(
         return None
 
     by_member: dict[str, ReportedAnswer[Answer]] = {}
-    for member, answer in filter(None, await asyncio.gather(*map(ask, nodes.by_address()))):
-        if member not in by_member or by_member[member].height < answer.height:
-            by_member[member] = answer
-    return list(by_member.values())
+    silent = list(nodes.by_address())
+    for _ in range(_ROUNDS_MAX):
+        signing_before = nodes.signing_seconds
+        results = await asyncio.gather(*map(ask, silent))
+        for member, answer in filter(None, results):
+            if member not in by_member or by_member[member].height < answer.height:
+                by_member[member] = answer
+        silent = [each for each, result in zip(silent, results, strict=True) if result is None]
+        if not silent or nodes.signing_seconds - signing_before < _SLOW_SIGNING_SECONDS:
+            return list(by_member.values())
+    raise NotSigned(Code.KEY_UNAVAILABLE, "it signs too slowly to ask all members at once")
 
 
 async def confirmed_height(
