@@ -67,11 +67,11 @@ class Reachability:
 
     @property
     def refusing(self) -> list[NodeId]:
-        """The peers that say that this node has lost data; none while another one accepts it."""
+        """The peers that say that this node has lost data, if more than f do and none differs."""
         peers = self.transport.peers.values()
-        if any(peer.connected for peer in peers):
-            return []
-        return sorted(peer.node_id for peer in peers if peer.says_node_regressed)
+        refusing = sorted(peer.node_id for peer in peers if peer.says_node_regressed)
+        is_credible = len(refusing) > len(peers) // 3
+        return refusing if is_credible and not any(peer.connected for peer in peers) else []
 
     def warnings(self) -> list[str]:
         """Returns a sentence if peers do not reach this node."""

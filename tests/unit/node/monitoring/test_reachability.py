@@ -12,7 +12,7 @@ BOTH, OUT, IN, NONE = (True, True), (True, False), (False, True), (False, False)
 
 
 class Node:
-    """A follower of `a`, with the links to its peers `a` and `b`."""
+    """A follower of `a`, with the links to its peers `a`, `b` and `c`."""
 
     def __init__(self, *links: tuple[bool, bool]) -> None:
         self.now_s, self.refusal = 0.0, None
@@ -20,7 +20,7 @@ class Node:
             name: SimpleNamespace(
                 node_id=name, connected=out, reaches_node=back, says_node_regressed=False
             )
-            for name, (out, back) in zip("ab", links, strict=False)
+            for name, (out, back) in zip("abc", links, strict=False)
         }
         self.transport = SimpleNamespace(peers=self.peers)
         self.reachability = Reachability(self.transport, lambda: "me.test:7201", lambda: self.now_s)
@@ -108,6 +108,14 @@ def test_a_node_that_lost_data_says_so_unless_a_peer_accepts_it():
     assert node.obstacles() == warning
     node.peers["a"].connected = node.peers["a"].reaches_node = True
     assert node.after(0) == []
+
+
+def test_one_of_four_members_cannot_tell_a_node_that_it_lost_data():
+    node = Node(NONE, NONE, NONE)
+    node.peers["b"].says_node_regressed = True
+    assert node.after(PATIENCE_S)[0].startswith("No peer has reached me")
+    node.peers["c"].says_node_regressed = True
+    assert node.after(0)[0].startswith("This node is refused by b, c")
 
 
 def test_an_unreachable_node_names_that_cause_and_not_the_missing_leader():
