@@ -3,12 +3,14 @@
 import asyncio
 import http.client
 import json
+import shlex
 import time
 import tomllib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
+from unittest.mock import Mock
 
 import pytest
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
@@ -19,6 +21,7 @@ from tests.support.cli.commands import answer, invoke, refusal, run
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.single_node import channel, free_address
+from twinledger.client import Code, LedgerError, OperatedNode
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import toml_of
 from twinledger.devnet.layout import NodeEntry
@@ -110,7 +113,7 @@ def probed(world: Probed) -> Probed:
     return world
 
 
-def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed):
+def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed, monkeypatch):
     until(probed.is_serving)
     config, layout = probed.devnet.process(probed.node).config, probed.devnet.layout
     key = layout.path / "keys" / f"{probed.node.member}.admin.key"
@@ -118,7 +121,11 @@ def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed):
     until(lambda: "taken out of service" in probed.get("/readyz")[1])
     assert (probed.is_serving(), probed.get("/livez")[0]) == (False, 200)
     assert probed.command("status")["ready"] is False
-    probed.command("drain", "--undo")
+    with monkeypatch.context() as patch:
+        patch.setattr(OperatedNode, "drain", Mock(side_effect=LedgerError(Code.NOT_DRAINED)))
+        failed = run("node", "drain", "--config", config, "--key", key)
+    _, *undoing = shlex.split(json.loads(failed.stderr)["next_step"].split("`")[1])
+    assert answer(*undoing)["draining"] is False
     until(lambda: probed.get("/readyz")[0] == 200 and probed.is_serving())
 
 

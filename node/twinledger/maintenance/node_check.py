@@ -15,7 +15,7 @@ from twinledger.ledger.keys import check_library
 from twinledger.maintenance.findings import Finding, Verdict, failure_of
 from twinledger.maintenance.network_check import check_network
 from twinledger.node.clock import machine_us
-from twinledger.node.configuration import Configuration, load
+from twinledger.node.configuration import Configuration, load, variable_warnings
 from twinledger.node.monitoring import validity
 from twinledger.node.open_files import raise_limit, shares_of
 from twinledger.node.resources import Resources
@@ -51,6 +51,7 @@ def check_node(
     DataFolder.require_data(data)
     check_library()
     with held(data), ExitStack() as stack:
+        yield from (Finding("environment", Verdict.WARNING, it) for it in variable_warnings())
         yield from _folders(configuration)
         yield _open_files(configuration)
         copy = stack.enter_context(work_folder(data, scratch or _scratch(data))) / "data"

@@ -7,7 +7,13 @@ from typing import Annotated, Final
 
 from pydantic import AfterValidator, Field, NonNegativeInt, RootModel, StringConstraints
 
-from twinledger.files.settings import Section, read_settings, setting_variables
+from twinledger.files.settings import (
+    Section,
+    read_settings,
+    setting_variables,
+    spelling_warnings,
+    variables_of,
+)
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
@@ -191,6 +197,11 @@ def load(path: Path, text: str | None = None) -> Configuration:
         for each in (path.absolute().parent, path, configuration.node.data_dir):
             _require_owned_by_root(each)
     return configuration
+
+
+def variable_warnings() -> list[str]:
+    """Returns a sentence for each variable that only looks like a setting's."""
+    return spelling_warnings(variables_of(Configuration))
 
 
 def _require_owned_by_root(path: Path) -> None:

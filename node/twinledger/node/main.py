@@ -21,12 +21,12 @@ from typing import Final
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
-from twinledger.files.settings import setting_variables, spelling_warnings, variables_of
+from twinledger.files.settings import setting_variables
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.ledger.keys import check_library
 from twinledger.node.clock import machine_us
-from twinledger.node.configuration import Configuration, load
+from twinledger.node.configuration import load, variable_warnings
 from twinledger.node.listening.event_loop import EventLoop
 from twinledger.node.logs import JsonFormatter, configure_logs
 from twinledger.node.open_files import raise_limit
@@ -104,7 +104,7 @@ def run(
     configure_logs(configuration.node.id, configuration.log.level)
     if variables := setting_variables():
         logger.info("the environment overrides settings", extra={"variables": list(variables)})
-    for warning in spelling_warnings(variables_of(Configuration)):
+    for warning in variable_warnings():
         logger.warning("a variable is misspelt", extra={"reason": warning})
     # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()

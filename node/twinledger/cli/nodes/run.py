@@ -7,7 +7,7 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
-from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.ledger.catalogue.steps import Step
 
@@ -36,7 +36,9 @@ def init(
     they must be those that the genesis file names. `node setup` does this and more.
     """
     from twinledger.maintenance.node_folder import make_node_folder
+    from twinledger.node.configuration import variable_warnings
 
+    print_warnings(variable_warnings())
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     if wants_json():
         print_json({"config": config, "node_id": node_id})

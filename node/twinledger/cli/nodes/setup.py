@@ -8,7 +8,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
-from twinledger.cli.shell.output import print_fields, print_json, wants_json
+from twinledger.cli.shell.output import print_fields, print_json, print_warnings, wants_json
 from twinledger.files.signed_files import load_genesis_copies
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -48,8 +48,10 @@ def setup(
     machine's addresses.
     """
     from twinledger.maintenance.node_setup import Listen, set_up_node
+    from twinledger.node.configuration import variable_warnings
     from twinledger.node.remedies import ADMIN_PROFILE
 
+    print_warnings(variable_warnings())
     genesis = load_genesis_copies(genesis_files)
     if chain_id is not None and chain_id.strip().lower() != genesis.chain_id.hex():
         detail = f"its chain id is {genesis.chain_id.hex()}, not that of --chain-id"

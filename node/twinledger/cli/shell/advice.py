@@ -82,7 +82,11 @@ def _with_access(command: str) -> str:
         return command
     own = ctx.meta.get(_OPTIONS, {})
     start, _, profile = command.rpartition(" --profile ")
-    if profile == "PROFILE":
+    if "--config" in own and command == Step.UNDO_DRAIN.command():
+        start = start.removesuffix(" --node NODE")  # it was named by its settings
+        options = ("--config", "--key", "--profile", "--devnet")
+        access = [word for option in options if option in own for word in (option, own[option])]
+    elif profile == "PROFILE":
         access = _own_access(own, _options_of(command, ctx) - set(command.split()))
     elif profile == "THEIR_PROFILE" and "--devnet" in own:  # it has the keys of all members
         other = ["--as", "MEMBER/admin"] if "--as" in _options_of(command, ctx) else []

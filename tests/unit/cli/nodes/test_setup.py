@@ -105,7 +105,8 @@ def test_a_setup_records_the_folders_of_the_environment_and_never_advises_to_ove
             "CONTENT__KEYS_FOLDER",
         ):
             patch.setenv(f"TWINLEDGER_{name}", name.lower())
-        json_of(run, "node", "setup", "maker", *COPIES)
+        patch.setenv("TWINLEDGER_LISTEN_HTTP", "127.0.0.1:3")
+        assert "LISTEN_HTTP is ignored" in run("node", "setup", "maker", *COPIES).stderr
         meant = load(Path("maker/node.toml"))
     recorded = load(Path("maker/node.toml"))
     assert (recorded.node, recorded.content) == (meant.node, meant.content)
