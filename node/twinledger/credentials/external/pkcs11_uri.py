@@ -95,7 +95,7 @@ def _attributes(parts: list[str], known: tuple[str, ...], side: str) -> dict[str
 
 def _has_entry_point(module: Path) -> bool:
     """Looks without loading: merely loading other system libraries can do harm (CVE-2023-38408)."""
-    if not module.is_file() or not module.stat().st_size:
+    if not os.path.isfile(module) or not module.stat().st_size:  # noqa: PTH113 - never raises
         return False
     with module.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         return content.find(b"C_GetFunctionList\0") >= 0

@@ -97,4 +97,5 @@ class KeyReference:
 
 def needs_pin(path: Path) -> bool:
     """Returns whether a key file that asks for a passphrase means the PIN of a token."""
-    return path.is_file() and KeyReference.of(KeyFile.read(path)) is not None
+    is_file = os.path.isfile(path)  # noqa: PTH113 - never raises; a pipe cannot be read twice
+    return is_file and KeyReference.of(KeyFile.read(path)) is not None

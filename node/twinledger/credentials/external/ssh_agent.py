@@ -123,7 +123,7 @@ def open_key(public_key: bytes) -> ExternalKey:
 
 def _read_public_file(path: Path) -> _SshKey:
     beside = Path(f"{path}.pub")  # people name the private file, as they do for ssh-add
-    file = KeyFile.read(beside if beside.is_file() else path)
+    file = KeyFile.read(beside if os.path.isfile(beside) else path)  # noqa: PTH113 - never raises
     try:
         (line,) = plain_text(file.raw).strip().splitlines()
         _, encoded, *_ = line.split()
