@@ -78,10 +78,10 @@ class Pod:
 
     def stop(self) -> None:
         """Ends the container with SIGTERM, on which it must exit with 0."""
-        if self.process is None:  # it is still in its init container
-            self.init.stop(self.grace_seconds)
-        else:
+        if self.process is not None:
             assert self.process.stop(self.grace_seconds) == 0, self.process.log
+        elif self.init.is_running:
+            self.init.stop(self.grace_seconds)
 
     def claim(self, name: str) -> Path:
         """Returns a volume: a new file system of root, which `fsGroup` opens to the pod."""
