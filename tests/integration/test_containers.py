@@ -312,8 +312,8 @@ def the_lab_rotates_its_certificate_and_drains(cluster: Cluster) -> None:
     type_section("rotating-the-certificate", cluster.type)
     nodes = Profile.load(cluster.home / "lab" / "admin.toml").nodes
     ((_, new),) = [node.certificates for node in nodes if node.node_id == "lab-1"]
-    shown = "openssl s_client -connect lab.example:7101 -alpn h2 2>/dev/null | openssl x509"
-    digest = f"{shown} -outform DER | sha256sum"
+    certificate = "openssl s_client -connect lab.example:7101 -alpn h2 2>/dev/null | openssl x509"
+    digest = f"{certificate} -outform DER | sha256sum"
     until(lambda: cluster.type(digest).startswith(fingerprint(new)), "the new certificate")
     cluster.type("twinledger twin create scale-2 --node lab-1 --profile lab/admin.toml")
 

@@ -86,7 +86,9 @@ def test_a_key_that_its_holder_has_named_is_admitted_and_signs_beside_another(
 
 @pytest.mark.full
 def test_a_founder_signs_its_join_file_and_the_genesis_in_the_agent(agent: Agent):
-    file = answer("keygen", "plant/admin", "--ssh-agent", agent.add("admin"))["file"]
+    file = "admin.key"
+    made = invoke("keygen", "plant/admin", "--ssh-agent", agent.add("admin"), "--out", file)
+    assert "forward this agent" in made.stderr
     addresses = "--peer-address", "127.0.0.1:7211", "--client-address", "127.0.0.1:7111"
     member = "--member", "plant", "--node", "plant-1", *addresses
     answer("consortium", "join", "init", "plant", *member, "--key", file)

@@ -6,7 +6,7 @@ import json
 import shlex
 import time
 import tomllib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
@@ -18,6 +18,7 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.support.cli.commands import answer, invoke, refusal, run
+from tests.support.cli.user import until
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.single_node import channel, free_address
@@ -87,19 +88,12 @@ class Probed:
         return done.exit_code, {it["subject"]: (it["verdict"], it["text"]) for it in findings}
 
 
-def until(holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 @pytest.fixture(scope="module")
 def world(tmp_path_factory) -> Iterator[Probed]:
     with new_devnet(tmp_path_factory.mktemp("probes") / "devnet", 3) as devnet:
         probed = Probed(devnet, devnet.layout.nodes[-1], free_address())
         probed.start()
-        until(lambda: probed.get("/livez")[0])
+        until(lambda: probed.get("/livez")[0], "the HTTP port")
         assert (probed.get("/livez"), probed.get("/readyz")[0]) == ((200, "ok\n"), 503)
         asyncio.run(devnet.up())
         yield probed
@@ -109,16 +103,16 @@ def world(tmp_path_factory) -> Iterator[Probed]:
 def probed(world: Probed) -> Probed:
     if world.devnet.process(world.node).pid is None:
         world.start()
-    until(lambda: world.get("/readyz") == (200, "ok\n"))
+    until(lambda: world.get("/readyz") == (200, "ok\n"), "readiness")
     return world
 
 
 def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed, monkeypatch):
-    until(probed.is_serving)
+    until(probed.is_serving, "gRPC health")
     config, layout = probed.devnet.process(probed.node).config, probed.devnet.layout
     key = layout.path / "keys" / f"{probed.node.member}.admin.key"
     assert answer("node", "drain", "--config", config, "--key", key)["safe_to_stop"]
-    until(lambda: "taken out of service" in probed.get("/readyz")[1])
+    until(lambda: "taken out of service" in probed.get("/readyz")[1], "the drain in /readyz")
     assert (probed.is_serving(), probed.get("/livez")[0]) == (False, 200)
     assert probed.command("status")["ready"] is False
     with monkeypatch.context() as patch:
@@ -126,7 +120,9 @@ def test_readiness_and_grpc_health_agree_through_a_drain(probed: Probed, monkeyp
         failed = run("node", "drain", "--config", config, "--key", key)
     _, *undoing = shlex.split(json.loads(failed.stderr)["next_step"].split("`")[1])
     assert answer(*undoing)["draining"] is False
-    until(lambda: probed.get("/readyz")[0] == 200 and probed.is_serving())
+    until(
+        lambda: probed.get("/readyz")[0] == 200 and probed.is_serving(), "readiness after the drain"
+    )
 
 
 def test_metrics_tell_of_backups_and_open_proposals_but_of_no_twin(probed: Probed, tmp_path):
@@ -138,14 +134,20 @@ def test_metrics_tell_of_backups_and_open_proposals_but_of_no_twin(probed: Probe
     began_s = time.time()
     probed.command("backup", tmp_path / "backup")
     answer("consortium", "propose", "remove", "maintenance", *devnet)
-    until(lambda: probed.metrics().get("proposal_expiry_timestamp_seconds", 0) > time.time())
+    until(
+        lambda: probed.metrics().get("proposal_expiry_timestamp_seconds", 0) > time.time(),
+        "the proposal in the metrics",
+    )
     answer("consortium", "withdraw", "1", *devnet)
-    until(lambda: "proposal_expiry_timestamp_seconds" not in probed.metrics())
+    until(
+        lambda: "proposal_expiry_timestamp_seconds" not in probed.metrics(),
+        "the end of the proposal",
+    )
     assert "secret" not in probed.get("/metrics")[1]
 
     probed.stop()
     probed.start()
-    until(lambda: probed.metrics().get("ready"))
+    until(lambda: probed.metrics().get("ready"), "readiness in the metrics")
     assert began_s <= probed.metrics()["backup_timestamp_seconds"] <= time.time()
 
 
@@ -153,8 +155,11 @@ def test_a_node_that_no_peer_reaches_names_its_address_and_blames_nobody(probed:
     cause = f"No peer has reached me at {probed.node.peer_address}, although I reach"
     probed.stop()
     probed.start(hidden := free_address())
-    until(lambda: cause in probed.get("/readyz")[1])
-    until(lambda: all(each["connected"] for each in probed.command("status")["peers"]))
+    until(lambda: cause in probed.get("/readyz")[1], "the cause in /readyz")
+    until(
+        lambda: all(each["connected"] for each in probed.command("status")["peers"]),
+        "the streams to all peers",
+    )
     status = probed.command("status")
     assert [each["reaches_node"] for each in status["peers"]] == [False, False]
     assert cause in str(status["warnings"])
@@ -181,7 +186,7 @@ def test_a_check_tries_both_directions_and_changes_nothing(probed: Probed, monke
     with monkeypatch.context() as patch:
         nowhere = (f'{each.name} = "{free_address()}"' for each in probed.devnet.layout.nodes[:2])
         patch.setenv("TWINLEDGER_PEERS__", f"{{ {', '.join(nowhere)} }}")
-        until(lambda: "to peers" in probed.check("--wait", 2)[1])
+        until(lambda: "to peers" in probed.check("--wait", 2)[1], "a peer to call")
 
     monkeypatch.setenv("TWINLEDGER_LISTEN__PEER", free_address())
     monkeypatch.setenv("TWINLEDGER_CONTENT__FOLDER", f"{config}/content")

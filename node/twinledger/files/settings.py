@@ -89,14 +89,14 @@ def _prefix_of(variable: str) -> str:
     return next(filter(variable.startswith, PREFIXES), "")
 
 
-def _place_of(variable: str) -> list[str]:
+def _table_and_key(variable: str) -> list[str]:
     """Returns the table and the key that a variable sets. An empty key means the whole table."""
     return variable.removeprefix(_prefix_of(variable)).lower().split("__", 1)
 
 
 def _override(content: dict[str, Any], variable: str, text: str) -> None:
     """Sets a variable's value. An empty one restores the default; tables and lists are TOML."""
-    table, key = _place_of(variable)
+    table, key = _table_and_key(variable)
     is_list = text.startswith("[") and text.rstrip().endswith("]")  # unlike [::1]:7101
     try:
         is_toml = is_list or text.startswith("{")
@@ -126,15 +126,17 @@ def _sentences(error: ValidationError, variables: Mapping[str, str]) -> str:
         elif fault["type"] == "tuple_type":
             is_table = isinstance(fault["input"], dict)
             text = f"write [[{key}]], with two brackets" if is_table else "it must be a list"
-        sentences.append(f"{key}{_origin(fault['loc'], variables)}: {text}" if key else text)
+        sentences.append(
+            f"{key}{_variables_setting(fault['loc'], variables)}: {text}" if key else text
+        )
     return "; ".join(sentences)
 
 
-def _origin(place: Sequence[object], variables: Mapping[str, str]) -> str:
-    """Names the variables that set a place of the settings, or something within it."""
+def _variables_setting(location: Sequence[object], variables: Mapping[str, str]) -> str:
+    """Names the variables that set this table or key, or something within it."""
     names = [
         name
         for name in variables
-        if all(part in ("", at) for part, at in zip(_place_of(name), place, strict=False))
+        if all(part in ("", at) for part, at in zip(_table_and_key(name), location, strict=False))
     ]
     return f" (set by {', '.join(names)})" if names else ""

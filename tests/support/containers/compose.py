@@ -28,7 +28,7 @@ if [ ! -e PG_VERSION ]; then
 fi
 exec postgres -D . -c listen_addresses='*'
 """
-"""What the entry point of PostgreSQL's image does."""
+"""A stand-in for the entry point of PostgreSQL's image."""
 
 
 def compose_services() -> dict[str, Any]:

@@ -28,7 +28,7 @@ class Mount(NamedTuple):
 
 @dataclass(frozen=True)
 class Container:
-    """What a process is started with. `host` names its network namespace, and `user` is UID:GID."""
+    """A process's configuration. `host` names its network namespace, and `user` is UID:GID."""
 
     host: str
     root: Path

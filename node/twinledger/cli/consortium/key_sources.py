@@ -4,11 +4,12 @@ import functools
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import click
 
 from twinledger.cli.shell.options import Command
+from twinledger.cli.shell.output import print_warnings
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
 from twinledger.credentials.external import ssh_agent
@@ -17,9 +18,11 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner, SigningKey
 
+_FORWARDING: Final = "A host to which you forward this agent (ssh -A) can sign with this key."
+
 
 class NewKey(NamedTuple):
-    """What the ledger needs to register a key."""
+    """A public key and its proof of possession, with which the ledger registers it."""
 
     public_key: bytes
     key_proof: bytes
@@ -57,6 +60,8 @@ class KeySource:
                 raise LedgerError(Code.KEY_UNSUITABLE, f"it is already the key of {other.name}")
         proof = created.key_proof
         created.save(out, new_passphrase(out, self.sealed))
+        if self.agent_key is not None:
+            print_warnings([_FORWARDING])
         return NewKey(created.public_key, proof)
 
     def describe(self, out: Path) -> str:

@@ -1,6 +1,7 @@
 """`twinledger node init` and `node run`. It imports little, since a devnet starts many nodes."""
 
 from pathlib import Path
+from typing import Final
 
 import click
 
@@ -9,7 +10,13 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.files import paths
 from twinledger.ledger.catalogue.steps import Step
+
+_SET_UP_EARLIER: Final = (
+    "{} suggests that a node was set up here. If it has ever run, do not start it on the empty data"
+    " folder: it has forgotten its votes. Replace it (docs/operations/replace.md)."
+)
 
 
 @exampled_command(example="twinledger node init --id utility-1 --genesis genesis.json --dir node")
@@ -37,9 +44,12 @@ def init(
     """
     from twinledger.maintenance.node_folder import make_node_folder
     from twinledger.node.configuration import variable_warnings
+    from twinledger.node.remedies import ADMIN_PROFILE
 
     print_warnings(variable_warnings())
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
+    if paths.exists(folder / ADMIN_PROFILE):
+        print_warnings([_SET_UP_EARLIER.format(folder / ADMIN_PROFILE)])
     if wants_json():
         print_json({"config": config, "node_id": node_id})
     elif join is None:

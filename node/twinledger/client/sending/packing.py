@@ -12,7 +12,7 @@ _Item = TypeVar("_Item")
 _ENVELOPE_BYTES: Final = 512
 """More than a transaction of one author has besides its operations."""
 _PACKED_BYTES_MAX: Final = 256 * 1024 - _ENVELOPE_BYTES
-"""What ssh-agent can sign, and what the default limit allows."""
+"""The largest batch: ssh-agent signs no more, and the default limit allows no more."""
 _FIELD_BYTES: Final = 4
 """The most that an operation's tag and length take."""
 _ENVELOPE_WORK: Final = work_of_operations((), authors=1)

@@ -90,6 +90,10 @@ def test_a_founder_gets_settings_the_whole_genesis_file_and_a_profile(run: Run):
     Path("utility/node.toml").unlink()
     assert "DATA_MISSING" in refusal(run, "utility", *COPIES)
     assert commands_to_initialise(Path("utility/node.toml")) == ""
+    again = run(
+        "node", "init", "--id", "utility-1", "--genesis", "utility/genesis.json", "--dir", "utility"
+    )
+    assert (again.exit_code, "forgotten its votes" in " ".join(again.stderr.split())) == (0, True)
 
 
 def test_a_setup_records_the_folders_of_the_environment_and_never_advises_to_overwrite_one(
