@@ -9,6 +9,7 @@ from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
 from twinledger.client import Identity
+from twinledger.client.connection.failures import NotSigned
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
@@ -74,3 +75,14 @@ async def test_the_own_members_node_is_asked_before_another_that_could_lie() -> 
     ledger: Any = SimpleNamespace(node=node, identity=Identity.generate("b/admin"))
     removal = RemoveMember(MemberName("d"))
     await removals.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
+
+
+@looped
+async def test_a_key_that_fails_is_not_taken_for_nodes_that_are_down() -> None:
+    async def answer(timeout_seconds: float = 0) -> None:
+        raise NotSigned(Code.KEY_UNAVAILABLE)
+
+    ledger: Any = SimpleNamespace(node=lambda _: SimpleNamespace(status=answer), identity=None)
+    planned = plan(World.of(4).consortium, GENESIS_PROTOCOL, RemoveMember(MemberName("d")), 9)
+    with refused(Code.KEY_UNAVAILABLE):
+        await removals.check_removal(ledger, planned)

@@ -14,7 +14,8 @@ from twinledger.ledger.errors import Code, summary_of
 Answer = TypeVar("Answer")
 
 _ROUNDS_MAX: Final = 3
-_SLOW_SIGNING_SECONDS: Final = 1.0
+SLOW_ROUND_SECONDS: Final = 1.0
+"""A round in which signing took this long is repeated for the nodes that gave no answer."""
 
 _logger = logging.getLogger(__name__)
 
@@ -69,7 +70,7 @@ async def ask_all(
             if member not in by_member or by_member[member].height < answer.height:
                 by_member[member] = answer
         silent = [each for each, result in zip(silent, results, strict=True) if result is None]
-        if not silent or nodes.signing_seconds - signing_before < _SLOW_SIGNING_SECONDS:
+        if not silent or nodes.signing_seconds - signing_before < SLOW_ROUND_SECONDS:
             return list(by_member.values())
     raise NotSigned(Code.KEY_UNAVAILABLE, "it signs too slowly to ask all members at once")
 

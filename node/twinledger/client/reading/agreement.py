@@ -12,7 +12,12 @@ from typing import Final, TypeVar
 
 import grpc.aio
 
-from twinledger.client.connection.all_members import ReportedAnswer, ask_all, confirmed_height
+from twinledger.client.connection.all_members import (
+    SLOW_ROUND_SECONDS,
+    ReportedAnswer,
+    ask_all,
+    confirmed_height,
+)
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled
 from twinledger.client.connection.nodes import RemoteNode, needed
@@ -77,6 +82,7 @@ async def executed_height(session: Session) -> int:
 
     async def read(node: RemoteNode, seconds: float) -> tuple[int, None]:
         deadline, leader_deadline = Deadline(seconds), Deadline(seconds * 2 / 3)
+        signing_before = session.nodes.signing_seconds
         try:
             read_height = node.ledger.GetReadHeight(
                 GetReadHeightRequest(), timeout=leader_deadline.remaining
@@ -85,6 +91,8 @@ async def executed_height(session: Session) -> int:
             head = await node.ledger.GetHead(request, timeout=leader_deadline.remaining)
         except grpc.aio.AioRpcError:
             end_if_cancelled()
+            if session.nodes.signing_seconds - signing_before >= SLOW_ROUND_SECONDS:
+                raise  # our key used up the leader's time, so this node is asked again
             head = await node.ledger.GetHead(GetHeadRequest(), timeout=deadline.remaining)
         return head.height, None
 
