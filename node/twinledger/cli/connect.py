@@ -60,7 +60,11 @@ def mqtt(config: Path, check: bool) -> None:
     Each problem is written to standard error once. Killing it is always safe. With --json
     every report is one object on a line of standard output.
     """
-    print_warnings(spelling_warnings(variables_of(Settings, MQTT_PREFIX)))
+    warnings = spelling_warnings(variables_of(Settings, MQTT_PREFIX))
+    if not wants_json():
+        print_warnings(warnings)
+    elif warnings:
+        print_json_line({"warnings": warnings})
     settings = load(config)
     key = settings.ledger.key or Profile.load(settings.ledger.profile).key
     if key is None:

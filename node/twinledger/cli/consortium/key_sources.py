@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 import click
 
 from twinledger.cli.shell.options import Command
-from twinledger.cli.shell.output import print_warnings
+from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
 from twinledger.credentials.external import ssh_agent
@@ -60,7 +60,7 @@ class KeySource:
                 raise LedgerError(Code.KEY_UNSUITABLE, f"it is already the key of {other.name}")
         proof = created.key_proof
         created.save(out, new_passphrase(out, self.sealed))
-        if self.agent_key is not None:
+        if self.agent_key is not None and not wants_json():
             print_warnings([_FORWARDING])
         return NewKey(created.public_key, proof)
 

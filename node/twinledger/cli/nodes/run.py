@@ -8,7 +8,7 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.files import paths
 from twinledger.ledger.catalogue.steps import Step
@@ -46,13 +46,15 @@ def init(
     from twinledger.node.configuration import variable_warnings
     from twinledger.node.remedies import ADMIN_PROFILE
 
-    print_warnings(variable_warnings())
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
+    warnings = variable_warnings()
     if paths.exists(folder / ADMIN_PROFILE):
-        print_warnings([_SET_UP_EARLIER.format(folder / ADMIN_PROFILE)])
+        warnings.append(_SET_UP_EARLIER.format(folder / ADMIN_PROFILE))
     if wants_json():
-        print_json({"config": config, "node_id": node_id})
-    elif join is None:
+        print_json({"config": config, "node_id": node_id} | warnings_json(warnings))
+        return
+    print_warnings(warnings)
+    if join is None:
         click.echo(f"Made {config}. Next: {next_command(Step.RUN_NODE, node_toml=config)}")
     else:
         # The nodes and certificates of the genesis file may all have changed since.

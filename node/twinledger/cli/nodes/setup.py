@@ -8,7 +8,13 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
-from twinledger.cli.shell.output import print_fields, print_json, print_warnings, wants_json
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.files.signed_files import load_genesis_copies
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -51,7 +57,6 @@ def setup(
     from twinledger.node.configuration import variable_warnings
     from twinledger.node.remedies import ADMIN_PROFILE
 
-    print_warnings(variable_warnings())
     genesis = load_genesis_copies(genesis_files)
     if chain_id is not None and chain_id.strip().lower() != genesis.chain_id.hex():
         detail = f"its chain id is {genesis.chain_id.hex()}, not that of --chain-id"
@@ -61,11 +66,13 @@ def setup(
             folder, genesis, peers, key, Listen(listen_client, listen_peer, listen_http)
         )
     listen, profile = node.settings.listen, folder / ADMIN_PROFILE
+    warnings = variable_warnings()
     if wants_json():
         about = {"node_id": node.settings.node.id, "chain_id": genesis.chain_id}
         files = {"config": node.config, "profile": profile, "key": node.profile.key}
-        print_json({**about, **files, "listen": listen.model_dump()})
+        print_json({**about, **files, "listen": listen.model_dump()} | warnings_json(warnings))
         return
+    print_warnings(warnings)
     print_fields(
         [
             ("node", node.settings.node.id),

@@ -12,6 +12,7 @@ from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.credentials.profile import TrustedNode
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.ledger.transaction import Signer
+from twinledger.maintenance import node_check
 from twinledger.maintenance.node_setup import local_address
 from twinledger.node.configuration import load
 from twinledger.node.remedies import commands_to_initialise
@@ -110,7 +111,9 @@ def test_a_setup_records_the_folders_of_the_environment_and_never_advises_to_ove
         ):
             patch.setenv(f"TWINLEDGER_{name}", name.lower())
         patch.setenv("TWINLEDGER_LISTEN_HTTP", "127.0.0.1:3")
-        assert "LISTEN_HTTP is ignored" in run("node", "setup", "maker", *COPIES).stderr
+        assert code_of(run, "node", "setup", "maker", "maker.signed") == "GENESIS_NOT_SIGNED"
+        (warning,) = json_of(run, "node", "setup", "maker", *COPIES)["warnings"]
+        assert "LISTEN_HTTP is ignored" in warning
         meant = load(Path("maker/node.toml"))
     recorded = load(Path("maker/node.toml"))
     assert (recorded.node, recorded.content) == (meant.node, meant.content)
@@ -155,6 +158,17 @@ def test_a_newcomer_keeps_the_profile_of_its_admission_without_the_senders_setti
     assert Profile.load(settings.node.peers_profile) == fresh
     own_key = Path("plant/plant.admin.key").resolve()
     assert Profile.load("plant/admin.toml") == replace(fresh, key=own_key)
+    settings.node.peers_profile.unlink()
+    assert (
+        "no longer needs that setting" in run("node", "check", "--config", "plant/node.toml").stdout
+    )
+
+
+def test_a_check_does_not_fill_the_temporary_folder_with_a_copy(run: Run, monkeypatch):
+    json_of(run, "node", "setup", "maker", *COPIES)
+    monkeypatch.setattr(node_check, "is_writable", lambda _: False)
+    monkeypatch.setattr(node_check, "free_bytes", lambda _: 1 << 20)
+    assert "--scratch" in run("node", "check", "--config", "maker/node.toml").stderr
 
 
 def test_a_newcomer_is_refused_a_profile_that_does_not_show_its_admission(run: Run):
